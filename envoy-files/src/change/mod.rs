@@ -57,8 +57,6 @@ pub(crate) fn compare(
     old: Old<'_>,
     found: &mut Findings,
 ) -> Result<(), InputError> {
-    let risks =
-        |findings: &Findings| findings.count(Severity::Error) + findings.count(Severity::Warning);
     let risks_before = risks(found);
 
     let (old, old_gateway) = match old {
@@ -78,17 +76,15 @@ pub(crate) fn compare(
         _ => filter.map(Version::of_file).into_iter().collect::<Result<_, _>>()?,
     };
 
-    // These gateways may have a filter that the document does not show, as when it comes from
-    // `config_discovery`.
-    let incomplete_gateways = [
-        old_gateway.as_ref().filter(|gateway| olds.is_empty() || !gateway.discovered().is_empty()),
-        gateway.as_ref().filter(|gateway| !gateway.discovered().is_empty()),
-    ];
-    for gateway in incomplete_gateways.into_iter().flatten() {
-        let what = "a Latchkey filter to compare is missing in this document";
-        let instead =
-            "pass the filter's JSON, or the address of a running Envoy that has the filter";
-        found.add(Lint::ChangeNotJudged, gateway.place("", None), what, instead);
+    if let Some(gateway) = &old_gateway
+        && (olds.is_empty() || hides_filter(gateway))
+    {
+        report_missing_filter(gateway, found);
+    }
+    if let Some(gateway) = &gateway
+        && hides_filter(gateway)
+    {
+        report_missing_filter(gateway, found);
     }
 
     // Findings with a suggested fix wait here, one list for each new filter, until all are known.
@@ -97,7 +93,7 @@ pub(crate) fn compare(
         let successors = old.successors(&news, gateway.as_ref());
         if let Some(gateway) = &gateway
             && successors.is_empty()
-            && gateway.discovered().is_empty()
+            && !hides_filter(gateway)
         {
             settings::filter_gone(old, gateway, found);
         }
@@ -115,6 +111,22 @@ pub(crate) fn compare(
     }
     found.keeps_keys = risks(found) == risks_before;
     Ok(())
+}
+
+fn risks(findings: &Findings) -> usize {
+    findings.count(Severity::Error) + findings.count(Severity::Warning)
+}
+
+/// Whether Envoy may have a filter that the document does not show, because it comes from
+/// `config_discovery`.
+fn hides_filter(gateway: &Gateway<'_>) -> bool {
+    !gateway.discovered().is_empty()
+}
+
+fn report_missing_filter(gateway: &Gateway<'_>, found: &mut Findings) {
+    let what = "a Latchkey filter to compare is missing in this document";
+    let instead = "pass the filter's JSON, or the address of a running Envoy that has the filter";
+    found.add(Lint::ChangeNotJudged, gateway.place("", None), what, instead);
 }
 
 /// Compares one old filter with one that gets its requests.

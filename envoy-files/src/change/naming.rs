@@ -72,13 +72,23 @@ pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<
     let values = ["k", "\"k\"", "\"k", &longest, &quoted];
 
     // `None` stands for a key from `key.body` or `key.parts`.
-    let headers =
-        old.key.headers.iter().map(Some).chain(old.key.headers.is_empty().then_some(None));
-    let retries = headers.flat_map(|header| values.map(|value| Retry { old, header, value }));
-    retries
-        .filter_map(|retry| retry.loss(recipe, new))
-        // `false` sorts first, so a retry that runs again wins.
-        .min_by_key(|loss| loss.lint != Lint::KeysForgotten)
+    let mut headers: Vec<Option<&String>> = old.key.headers.iter().map(Some).collect();
+    if headers.is_empty() {
+        headers.push(None);
+    }
+
+    let mut first_refusal = None;
+    for header in headers {
+        for value in values {
+            let retry = Retry { old, header, value };
+            let Some(loss) = retry.loss(recipe, new) else { continue };
+            if loss.lint == Lint::KeysForgotten {
+                return Some(loss);
+            }
+            first_refusal = first_refusal.or(Some(loss));
+        }
+    }
+    first_refusal
 }
 
 /// The changed fields among those that say to whom a key or an order belongs.
@@ -106,8 +116,10 @@ struct Retry<'a> {
 impl Retry<'_> {
     /// Whether `rule` looks for a key where this retry has it.
     fn is_seen_by(&self, rule: &KeyRule) -> bool {
-        self.header
-            .map_or(has_same_source(&self.old.key, rule), |header| rule.headers.contains(header))
+        match self.header {
+            Some(header) => rule.headers.contains(header),
+            None => has_same_source(&self.old.key, rule),
+        }
     }
 
     /// The key that `rule` reads from this retry. `None` if the rule looks elsewhere, or finds the
@@ -125,15 +137,14 @@ impl Retry<'_> {
     fn changes(&self, new: &Previous, fallback: Option<&Key>) -> Vec<&'static str> {
         let old = self.old;
         let key = self.key(&new.key).or(fallback.cloned());
+        let reads_other_key =
+            has_same_source(&old.key, &new.key) && key.is_some() && key != self.key(&old.key);
         let fields = [
             ("key.scope", old.key.scope != new.key.scope),
             // Another body field can hold another value.
             ("key.body", old.key.body != new.key.body),
             ("key.parts", !keeps_parts(&old.key, &new.key)),
-            (
-                "key.syntax",
-                has_same_source(&old.key, &new.key) && key.is_some() && key != self.key(&old.key),
-            ),
+            ("key.syntax", reads_other_key),
         ];
         owner_changes(old, new).into_iter().chain(differing(fields)).collect()
     }
@@ -150,18 +161,7 @@ impl Retry<'_> {
             new.iter().filter(|naming| self.changes(naming, key.as_ref()).is_empty()).collect();
 
         if same.is_empty() {
-            let fields = self.changes(present, key.as_ref());
-            let retries = match fields[..] {
-                ["client"] => "retries run again, unless each client keeps its name",
-                ["client.missing"] => "retries of clients without a name run again",
-                ["key.body"] => {
-                    "retries run again or get 400, unless both places have the same key"
-                }
-                ["key.syntax"] => "retries with keys in quotes run again",
-                _ => "retries run again",
-            };
-            let what = format!("{retries}. You change `{}`", fields.join("` and `"));
-            return Some(Loss::new(Lint::KeysForgotten, fields.first()?, what));
+            return forgotten(&self.changes(present, key.as_ref()));
         }
 
         if key.is_none() {
@@ -215,6 +215,19 @@ impl Retry<'_> {
     }
 }
 
+/// The loss if these changed `fields` make the new rule look under another name.
+fn forgotten(fields: &[&'static str]) -> Option<Loss> {
+    let retries = match fields {
+        ["client"] => "retries run again, unless each client keeps its name",
+        ["client.missing"] => "retries of clients without a name run again",
+        ["key.body"] => "retries run again or get 400, unless both places have the same key",
+        ["key.syntax"] => "retries with keys in quotes run again",
+        _ => "retries run again",
+    };
+    let what = format!("{retries}. You change `{}`", fields.join("` and `"));
+    Some(Loss::new(Lint::KeysForgotten, fields.first()?, what))
+}
+
 /// Whether `key.parts` still gives old requests the same key. `forms` has the lists of parts from
 /// which a key can be made, in the order in which they are tried, so `new` may only append to it.
 fn keeps_parts(old: &KeyRule, new: &KeyRule) -> bool {
@@ -241,7 +254,7 @@ pub(super) fn knows(naming: &Previous, recipe: &Recipe) -> bool {
 
 /// Compares two recipes, whatever the order of their `query_exclude`.
 fn is_same(one: &Recipe, other: &Recipe) -> bool {
-    let excluded = [one, other].map(|recipe| BTreeSet::from_iter(&recipe.query_exclude));
-    let rest = [one, other].map(|recipe| Recipe { query_exclude: Vec::new(), ..recipe.clone() });
-    rest[0] == rest[1] && excluded[0] == excluded[1]
+    let without_excluded = |recipe: &Recipe| Recipe { query_exclude: Vec::new(), ..recipe.clone() };
+    without_excluded(one) == without_excluded(other)
+        && BTreeSet::from_iter(&one.query_exclude) == BTreeSet::from_iter(&other.query_exclude)
 }

@@ -24,11 +24,16 @@ pub(super) struct Remedies {
     written: Value,
     /// The new configuration with all fixes so far.
     fixed: Value,
-    /// Each finding with the index of the rule whose `previous` fixes it, or `None` if
-    /// `previous_namespace` does.
-    findings: Vec<(Finding, Option<usize>)>,
+    findings: Vec<(Finding, Remedy)>,
     /// Findings that no entry in `previous` can fix.
     without_fix: Vec<Finding>,
+}
+
+/// The setting that fixes a finding.
+enum Remedy {
+    /// The `previous` of the rule with this index.
+    Previous(usize),
+    PreviousNamespace,
 }
 
 impl Remedies {
@@ -57,24 +62,20 @@ impl Remedies {
 
         let before = &old.written["rules"][moved.from];
         let after = &self.fixed["rules"][to];
-        let has_orders = !before["once_per"].is_null() && !after["once_per"].is_null();
-        let order_fields: &[&str] = if has_orders { &ORDER_FIELDS } else { &[] };
-        let fields = FIELDS.iter().chain(order_fields).copied();
-        let changed = fields.filter(|field| before[field] != after[field]);
-        let mut entry: Map<_, _> =
-            changed.map(|field| (field.to_owned(), before[field].clone())).collect();
+        let mut entry = changed_fields(before, after);
         let namespace = &old.written["namespace"];
-        let earlier = &self.fixed["previous_namespace"];
+        let previous_namespace = &self.fixed["previous_namespace"];
 
         // The filter also accepts a rule that is written as a JSON array, where we cannot add the
         // field `previous`.
         if !after.is_object() {
-            return self.findings.push((finding, Some(to)));
+            return self.findings.push((finding, Remedy::Previous(to)));
         }
         if *namespace != self.fixed["namespace"] {
-            if entry.is_empty() && (earlier.is_null() || earlier == namespace) {
+            if entry.is_empty() && (previous_namespace.is_null() || previous_namespace == namespace)
+            {
                 self.fixed["previous_namespace"] = namespace.clone();
-                return self.findings.push((finding, None));
+                return self.findings.push((finding, Remedy::PreviousNamespace));
             }
             entry.insert("namespace".to_owned(), namespace.clone());
         }
@@ -85,7 +86,7 @@ impl Remedies {
             entries.insert(0, entry);
         }
         self.fixed["rules"][to]["previous"] = entries.into();
-        self.findings.push((finding, Some(to)));
+        self.findings.push((finding, Remedy::Previous(to)));
     }
 
     /// Adds all findings to `found`, each with its fix in front of its advice, `instead`. If the
@@ -96,12 +97,12 @@ impl Remedies {
         }
 
         let error = Config::from_json(self.fixed.to_string().as_bytes()).err();
-        for (mut finding, rule) in self.findings {
-            let (pointer, parent, field) = match rule {
-                Some(index) => {
+        for (mut finding, remedy) in self.findings {
+            let (pointer, parent, field) = match remedy {
+                Remedy::Previous(index) => {
                     (format!("/rules/{index}/previous"), format!("rules[{index}]"), "previous")
                 }
-                None => (
+                Remedy::PreviousNamespace => (
                     "/previous_namespace".to_owned(),
                     "the configuration".to_owned(),
                     "previous_namespace",
@@ -118,4 +119,18 @@ impl Remedies {
             found.push(finding);
         }
     }
+}
+
+/// The fields for an entry of `previous` that differ between two rules, with their old values.
+fn changed_fields(before: &Value, after: &Value) -> Map<String, Value> {
+    let has_orders = !before["once_per"].is_null() && !after["once_per"].is_null();
+    let order_fields: &[&str] = if has_orders { &ORDER_FIELDS } else { &[] };
+
+    let mut changed = Map::new();
+    for &field in FIELDS.iter().chain(order_fields) {
+        if before[field] != after[field] {
+            changed.insert(field.to_owned(), before[field].clone());
+        }
+    }
+    changed
 }

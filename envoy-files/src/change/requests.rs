@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use latchkey_core::config::{Config, Host, Rule, Target};
+use latchkey_core::config::{Config, Host, Match, Rule, Target};
 
-use super::parts::{self, Renamed};
+use super::parts::{self, Renamed, Values};
 use super::{Lint, Report};
 use crate::read::{Choice, Handling, Routing, examples, handling, handlings};
 
@@ -79,7 +79,8 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
         let is_reached = examples.keys().any(|([from, _], _)| *from == Handling::Rule(index));
         // A rule without paths gets only the requests of routes that name it. Without the old
         // routes, no example may have reached it.
-        if !has_examples || (before.is_none() && rule.matches.paths.is_empty() && !is_reached) {
+        let lacks_old_routes = before.is_none() && rule.matches.paths.is_empty() && !is_reached;
+        if !has_examples || lacks_old_routes {
             by_name(configs, rule, &mut examples);
             if has_examples && after.is_some() {
                 let what = format!("no route names the old rule `{}` now", rule.name);
@@ -123,20 +124,13 @@ fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
 
 /// Tries each kind of host, path and method on both sides. `None` if there are too many kinds.
 fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Option<Examples> {
-    let matches = || configs.iter().flat_map(|config| &config.rules).map(|rule| &rule.matches);
-    let choices = || routings.iter().flatten().flat_map(|routing| &routing.choices);
-    let of_routes = choices().filter_map(|route| Some(route.path.as_ref()?.to_string()));
-    let paths = examples::of(&matches().flat_map(examples::patterns).chain(of_routes).collect())?;
-    let methods = post_first(matches().flat_map(|of_rule| &of_rule.methods));
-    // `*.example.com` can serve as an example host for that wildcard, because no exact host
-    // contains `*`.
-    let hosts = matches().flat_map(|of_rule| &of_rule.hosts).map(|host| match host {
-        Host::Exact(name) => name.clone(),
-        Host::Below(end) => format!("*{end}"),
-    });
-    let domains =
-        choices().flat_map(|route| &route.domains).filter_map(|domain| domain.split(':').next());
-    let hosts: BTreeSet<_> = hosts.chain(domains.chain([OTHER_HOST]).map(str::to_owned)).collect();
+    let matches: Vec<&Match> =
+        configs.into_iter().flat_map(|config| &config.rules).map(|rule| &rule.matches).collect();
+    let choices: Vec<&Choice<'_>> =
+        routings.into_iter().flatten().flat_map(|routing| &routing.choices).collect();
+    let paths = example_paths(&matches, &choices)?;
+    let methods = post_first(matches.iter().flat_map(|of_rule| &of_rule.methods));
+    let hosts = example_hosts(&matches, &choices);
 
     let mut examples = Examples::new();
     for host in &hosts {
@@ -153,8 +147,9 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
             }
 
             // Try each condition of these routes, and also a request that meets none of them.
-            let conditions = routes.iter().flatten().map(|route| route.condition.as_deref());
-            for condition in conditions.collect::<BTreeSet<_>>().union(&[None].into()).copied() {
+            let mut conditions = BTreeSet::from([None]);
+            conditions.extend(routes.iter().flatten().map(|route| route.condition.as_deref()));
+            for condition in conditions {
                 for method in &methods {
                     let request = Request { method, host, path, condition };
                     request.add_to(&mut examples, configs, &routes)?;
@@ -163,6 +158,39 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
         }
     }
     Some(examples)
+}
+
+/// An example of each kind of path that the rules and routes tell apart. `None` if there are too
+/// many kinds.
+fn example_paths(matches: &[&Match], routes: &[&Choice<'_>]) -> Option<Vec<String>> {
+    let of_rules = matches.iter().copied().flat_map(examples::patterns);
+    let of_routes = routes.iter().filter_map(|route| Some(route.path.as_ref()?.to_string()));
+    examples::of(&of_rules.chain(of_routes).collect())
+}
+
+/// Each host that a rule or a route names, without its port, and [`OTHER_HOST`].
+fn example_hosts(matches: &[&Match], routes: &[&Choice<'_>]) -> BTreeSet<String> {
+    let mut hosts = BTreeSet::from([OTHER_HOST.to_owned()]);
+    for host in matches.iter().flat_map(|of_rule| &of_rule.hosts) {
+        hosts.insert(match host {
+            Host::Exact(name) => name.clone(),
+            // A wildcard can serve as its own example, because no exact host contains `*`.
+            Host::Below(end) => format!("*{end}"),
+        });
+    }
+    for domain in routes.iter().flat_map(|route| &route.domains) {
+        let name = domain.split(':').next().unwrap_or_default();
+        hosts.insert(name.to_owned());
+    }
+    hosts
+}
+
+/// The first of the `candidates` whose `match.when` fits a request with these `values`.
+fn winner(config: &Config, candidates: &[Handling], values: &Values<'_>) -> Option<Handling> {
+    candidates
+        .iter()
+        .copied()
+        .find(|candidate| candidate.when(config).is_none_or(|when| parts::fit(values, when)))
 }
 
 impl Request<'_> {
@@ -174,36 +202,38 @@ impl Request<'_> {
         configs: [&Config; 2],
         routes: &[Vec<&Choice<'_>>; 2],
     ) -> Option<()> {
-        let sides =
-            [0, 1].map(|side| (configs[side], self.handlings(configs[side], &routes[side])));
-        let conditions = sides
-            .iter()
-            .flat_map(|(config, all)| all.iter().filter_map(|candidate| candidate.when(config)));
+        let [old_config, new_config] = configs;
+        let [old_routes, new_routes] = routes;
+        let old_candidates = self.handlings(old_config, old_routes);
+        let new_candidates = self.handlings(new_config, new_routes);
 
-        // For each combination of values, the first handling whose `match.when` fits wins on each
-        // side. Keep one combination for each pair of winners.
+        let mut conditions = Vec::new();
+        conditions.extend(old_candidates.iter().filter_map(|candidate| candidate.when(old_config)));
+        conditions.extend(new_candidates.iter().filter_map(|candidate| candidate.when(new_config)));
+
+        // Keep one combination of values for each pair of winners.
         let mut pairs = BTreeMap::new();
-        for values in parts::examples(&conditions.collect::<Vec<_>>())? {
-            let [from, to] = sides.each_ref().map(|(config, all)| {
-                all.iter().find(|candidate| {
-                    candidate.when(config).is_none_or(|when| parts::fit(&values, when))
-                })
-            });
-            pairs.entry([*from?, *to?]).or_insert(values);
+        for values in parts::examples(&conditions)? {
+            let from = winner(old_config, &old_candidates, &values)?;
+            let to = winner(new_config, &new_candidates, &values)?;
+            pairs.entry([from, to]).or_insert(values);
         }
 
         for ([from, to], values) in pairs {
-            let renamed = match (from.rule(configs[0]), to.rule(configs[1])) {
+            let renamed = match (from.rule(old_config), to.rule(new_config)) {
                 (Some(old), Some(new)) => parts::renamed(&old.matches, &new.matches, self.path),
                 _ => Renamed::new(),
             };
-            examples.entry(([from, to], renamed)).or_insert_with(|| {
-                let values =
-                    values.iter().map(|(part, value)| format!(" with `{part}` = `{value}`"));
-                format!("{self}{}", values.collect::<Vec<_>>().join(" and"))
-            });
+            examples.entry(([from, to], renamed)).or_insert_with(|| self.describe(&values));
         }
         Some(())
+    }
+
+    /// This request with these `values`, as a text for messages.
+    fn describe(&self, values: &Values<'_>) -> String {
+        let clauses: Vec<_> =
+            values.iter().map(|(part, value)| format!(" with `{part}` = `{value}`")).collect();
+        format!("{self}{}", clauses.join(" and"))
     }
 
     /// What can happen to this request, in the order in which the filter tries each `match.when`.

@@ -3,7 +3,7 @@
 //!
 //! A `Move` is one such group of requests. Its `from` and `to` have the indexes of the rules.
 
-use latchkey_core::config::{Config, MissingClient, Rule, RuleMode};
+use latchkey_core::config::{Config, MissingClient, Previous, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
 
 use super::naming::Loss;
@@ -170,30 +170,9 @@ impl RuleChange<'_, '_> {
             olds.iter().flat_map(|old| old.fingerprints.iter().map(move |recipe| (old, recipe)));
         let mut losses = stored.map(|(old, recipe)| naming::loss(old, recipe, &news));
         // The first result is about the old rule's current naming (`olds[0]`) and fingerprint. The
-        // others are about its `previous` settings, and are reported below.
-        if let Some(Loss { lint, field, mut what }) = losses.next().flatten() {
-            // Refine the text in two cases. The new rule may still find the orders of `once_per`,
-            // which stop a second payment. Or it finds the pointers (*marks*) that the old rule
-            // stored under its `previous` settings, which block retries at first.
-            if lint == Lint::KeysForgotten && orders::finds(&news, &olds[0]) {
-                what = format!(
-                    "retries of declined keys may run again, but no order is paid twice. You \
-                     change `{field}`"
-                );
-            } else if field != "key.header" && naming::finds_marks(&self.old.previous, &news) {
-                what = what.replace("run again", "get 503 at first, and later run again");
-            }
-
-            let field = if field == "namespace" {
-                field.to_owned()
-            } else {
-                format!("rules[{to}].{field}")
-            };
-            let is_known = |recipe| olds.iter().any(|old| naming::knows(old, recipe));
-            let remark = if new.fingerprints.first().is_none_or(is_known) { "" } else { ROLLOUT };
-            let mut finding = self.report.finding(lint, &field, what, remark);
-            finding.keys = Some(self.keys.clone());
-            self.report.remedies.add(finding, self.report.old, self.moved, to);
+        // others are about its `previous` settings.
+        if let Some(Some(loss)) = losses.next() {
+            self.report_loss(loss, &olds, &news, to);
         }
 
         if let Some(Loss { field, .. }) = losses.flatten().next() {
@@ -203,6 +182,31 @@ impl RuleChange<'_, '_> {
                            each entry of `previous`";
             self.add(Lint::PreviousRemoved, &format!("rules[{to}].previous"), &what, instead);
         }
+    }
+
+    /// Reports that the new rule `to` loses the keys of the old rule's current naming, `olds[0]`.
+    fn report_loss(&mut self, loss: Loss, olds: &[Previous], news: &[Previous], to: usize) {
+        let new = &self.report.new.config.rules[to];
+        let Loss { lint, field, mut what } = loss;
+        if lint == Lint::KeysForgotten && orders::finds(news, &olds[0]) {
+            // The new rule still finds the orders of `once_per`, which stop a second payment.
+            what = format!(
+                "retries of declined keys may run again, but no order is paid twice. You change \
+                 `{field}`"
+            );
+        } else if field != "key.header" && naming::finds_marks(&self.old.previous, news) {
+            // The new rule finds the pointers (*marks*) that the old rule stored under its
+            // `previous` settings, which block retries at first.
+            what = what.replace("run again", "get 503 at first, and later run again");
+        }
+
+        let field =
+            if field == "namespace" { field.to_owned() } else { format!("rules[{to}].{field}") };
+        let is_known = |recipe| olds.iter().any(|old| naming::knows(old, recipe));
+        let remark = if new.fingerprints.first().is_none_or(is_known) { "" } else { ROLLOUT };
+        let mut finding = self.report.finding(lint, &field, what, remark);
+        finding.keys = Some(self.keys.clone());
+        self.report.remedies.add(finding, self.report.old, self.moved, to);
     }
 
     /// Checks the settings that say how a key is treated once it is found.

@@ -49,10 +49,10 @@ pub(super) fn check(
     found: &mut Findings,
 ) {
     let forwardings = forwardings(gateway, listeners);
-    let has_rule = |forwarding: &&Forwarding<'_>| {
-        forwarding.route.taken.iter().any(|(_, verdict)| verdict.rule().is_some())
-    };
-    let guarded: Vec<_> = forwardings.iter().filter(has_rule).collect();
+    let guarded: Vec<_> = forwardings
+        .iter()
+        .filter(|forwarding| forwarding.route.with_rule().next().is_some())
+        .collect();
 
     for open in forwardings.iter().filter(|forwarding| forwarding.route.passed().next().is_some()) {
         if !budget.spend(guarded.len()) {
@@ -170,25 +170,23 @@ fn bypass<'r>(
     budget: &Budget,
 ) -> Option<Bypass<'r>> {
     // The paths to try are those that the service gets for the examples of both routes.
-    // `of_guarded` maps such a path back to the one that the client sent.
-    let with_rule = guarded.route.taken.iter().filter(|(_, verdict)| verdict.rule().is_some());
-    let with_rule: Vec<_> = with_rule.map(|(request, _)| request).collect();
-    let of_guarded: BTreeMap<_, _> = with_rule
+    let with_rule: Vec<_> = guarded.route.with_rule().collect();
+    let client_path_of: BTreeMap<_, _> = with_rule
         .iter()
         .map(|request| (guarded.rewrite.apply(&request.path), &request.path))
         .collect();
     let of_open = open.route.passed().map(|request| open.rewrite.apply(&request.path));
-    let upstream_paths: BTreeSet<_> = of_guarded.keys().cloned().chain(of_open).collect();
+    let upstream_paths: BTreeSet<_> = client_path_of.keys().cloned().chain(of_open).collect();
 
-    // The methods and hosts of guarded requests. The flag sorts `POST` first, for the message.
-    let kinds: BTreeSet<_> = with_rule
+    // The flag sorts `POST` first, for the message.
+    let methods_and_hosts: BTreeSet<_> = with_rule
         .iter()
         .map(|request| (request.method != "POST", request.method, &request.host))
         .collect();
     let open_hosts: BTreeSet<_> = open.route.passed().map(|request| &request.host).collect();
     // The cost of trying one upstream path: how many routes must be compared with a request.
-    let scans =
-        kinds.len() * (guarded.host.routes.len() + open_hosts.len() * open.host.routes.len());
+    let scans = methods_and_hosts.len()
+        * (guarded.host.routes.len() + open_hosts.len() * open.host.routes.len());
 
     for upstream in &upstream_paths {
         if !budget.spend(REQUEST_STEPS) {
@@ -197,29 +195,30 @@ fn bypass<'r>(
 
         // Undo each route's rewrite, to learn what a client must send to reach `upstream`.
         let mut guarded_paths = guarded.rewrite.sources(guarded.route, upstream);
-        guarded_paths.extend(of_guarded.get(upstream).map(|path| (*path).clone()));
+        if let Some(&path) = client_path_of.get(upstream) {
+            guarded_paths.push(path.clone());
+        }
         let open_paths = open.rewrite.sources(open.route, upstream);
         if guarded_paths.is_empty() || open_paths.is_empty() || !budget.spend(scans) {
             continue;
         }
 
-        for &(_, method, host) in &kinds {
-            let mut verdicts = guarded.verdicts(method, host, &guarded_paths);
-            let Some((request, rule)) =
-                verdicts.find_map(|(request, verdict)| Some((request, verdict.rule()?)))
+        for &(_, method, host) in &methods_and_hosts {
+            let Some((request, rule)) = guarded.first_with_rule(method, host, &guarded_paths)
             else {
                 continue;
             };
-
-            // Leave out a virtual host for `*` next to a rule with `hosts`. The lint `hosts-open`
-            // reports that.
-            let is_reported = |host: &str| {
-                host == "*" && !rule.matches.hosts.is_empty() && open.listener.has_filter()
-            };
-            let hosts = open_hosts.iter().filter(|open_host| !is_reported(open_host));
-            let mut verdicts = hosts.flat_map(|host| open.verdicts(method, host, &open_paths));
-            if let Some((unguarded, _)) = verdicts.find(|(_, verdict)| verdict.passes()) {
-                return Some(Bypass { rule, guarded: request, unguarded });
+            for open_host in &open_hosts {
+                // Leave out a virtual host for `*` next to a rule with `hosts`. The lint
+                // `hosts-open` reports that.
+                let is_reported = *open_host == "*"
+                    && !rule.matches.hosts.is_empty()
+                    && open.listener.has_filter();
+                if !is_reported
+                    && let Some(unguarded) = open.first_passed(method, open_host, &open_paths)
+                {
+                    return Some(Bypass { rule, guarded: request, unguarded });
+                }
             }
         }
     }
@@ -231,6 +230,24 @@ impl<'r> Forwarding<'r> {
     /// bypass the other.
     fn decides_like(&self, other: &Self) -> bool {
         self.is_by_path && other.is_by_path && std::ptr::eq(self.listener, other.listener)
+    }
+
+    /// The first request with one of these paths that takes this route and gets a rule.
+    fn first_with_rule(
+        &self,
+        method: &'r str,
+        host: &str,
+        paths: &[String],
+    ) -> Option<(Request<'r>, &'r Rule)> {
+        self.verdicts(method, host, paths)
+            .find_map(|(request, verdict)| Some((request, verdict.rule()?)))
+    }
+
+    /// The first request with one of these paths that takes this route and passes unguarded.
+    fn first_passed(&self, method: &'r str, host: &str, paths: &[String]) -> Option<Request<'r>> {
+        let (request, _) =
+            self.verdicts(method, host, paths).find(|(_, verdict)| verdict.passes())?;
+        Some(request)
     }
 
     /// What happens to the requests with these paths that take this route.

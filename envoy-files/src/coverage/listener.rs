@@ -162,13 +162,7 @@ impl<'a> Listener<'a> {
         for host in &mut hosts {
             let (paths, is_exact) = host.example_paths(&patterns, budget);
             let names = host.example_hosts(&named_hosts);
-            let mut methods = methods.clone();
-            for matcher in host.routes.iter().map(|route| &route.choice.matcher) {
-                methods.extend(matcher.only_method());
-                if matcher.asks_for_method() {
-                    methods.extend(OTHER_METHODS);
-                }
-            }
+            let methods = host.example_methods(&methods);
 
             let has_sent_all =
                 paths.iter().all(|path| self.send(host, &names, &methods, path, budget));
@@ -180,12 +174,8 @@ impl<'a> Listener<'a> {
                 }
             }
 
-            // If examples match a route, but none has reached it, earlier routes took them all.
-            for route in
-                host.routes.iter_mut().filter(|route| host.is_complete && !route.is_reached)
-            {
-                route.is_shadowed = paths.iter().any(|path| route.has_path(path))
-                    && methods.iter().any(|method| route.choice.matcher.has_method(method));
+            if host.is_complete {
+                host.mark_shadowed(&paths, &methods);
             }
         }
         self.hosts = hosts;
@@ -289,7 +279,7 @@ impl<'a> Listener<'a> {
     }
 }
 
-impl VirtualHost<'_> {
+impl<'a> VirtualHost<'a> {
     /// Whether the route at this position may take a request.
     pub(super) fn takes(&self, index: usize, request: &Request<'_>) -> bool {
         self.takers(&self.routes_with(&request.path), request.method).contains(&index)
@@ -319,32 +309,39 @@ impl VirtualHost<'_> {
     /// The example paths, and whether they have every combination of routes and rules. `of_rules`
     /// has the regular expressions of the rules' paths.
     fn example_paths(&self, of_rules: &BTreeSet<String>, budget: &Budget) -> (Vec<String>, bool) {
-        let search = |routes: &[Probed<'_>]| {
-            let of_routes =
-                routes.iter().filter_map(|route| Some(route.choice.path.as_ref()?.to_string()));
-            let mut patterns: BTreeSet<String> =
-                of_routes.chain(of_rules.iter().cloned()).collect();
-            patterns.insert(LOWER_CASE.to_owned());
-            let bytes: usize = patterns.iter().map(String::len).sum();
-            if !budget.spend(bytes * PATTERN_BYTE_STEPS) {
-                return None;
-            }
-            let paths = examples::of(&patterns);
-            if paths.is_none() {
-                budget.spend(FAILED_SEARCH_STEPS);
-            }
-            paths
-        };
-
         // If the patterns are too complex to search together, search each route alone.
-        let together = search(&self.routes);
+        let together = search_paths(&self.routes, of_rules, budget);
         let is_exact = together.is_some();
-        let mut paths = together
-            .unwrap_or_else(|| self.routes.chunks(1).filter_map(search).flatten().collect());
+        let mut paths = together.unwrap_or_default();
+        if !is_exact {
+            for alone in self.routes.chunks(1) {
+                paths.extend(search_paths(alone, of_rules, budget).unwrap_or_default());
+            }
+        }
 
         let mut seen = BTreeSet::new();
         paths.retain(|path| is_plain(path) && seen.insert(path.clone()));
         (paths, is_exact)
+    }
+
+    /// The `common` methods, and those that the routes tell apart.
+    fn example_methods(&self, common: &BTreeSet<&'a str>) -> BTreeSet<&'a str> {
+        let mut methods = common.clone();
+        for matcher in self.routes.iter().map(|route| &route.choice.matcher) {
+            methods.extend(matcher.only_method());
+            if matcher.asks_for_method() {
+                methods.extend(OTHER_METHODS);
+            }
+        }
+        methods
+    }
+
+    /// If examples match a route, but none has reached it, earlier routes took them all.
+    fn mark_shadowed(&mut self, paths: &[String], methods: &BTreeSet<&str>) {
+        for route in self.routes.iter_mut().filter(|route| !route.is_reached) {
+            route.is_shadowed = paths.iter().any(|path| route.has_path(path))
+                && methods.iter().any(|method| route.choice.matcher.has_method(method));
+        }
     }
 
     /// One host for each kind that the rules tell apart.
@@ -363,13 +360,12 @@ impl VirtualHost<'_> {
                 names.insert(name.clone());
             }
             // The domain `api.*` and the rule's `*.example` share `api.a.example`.
-            let starts = domains
-                .iter()
-                .filter_map(|domain| domain.strip_suffix('*'))
-                .filter(|start| !start.is_empty());
-            names.extend(
-                starts.filter_map(|start| Some(format!("{start}a{}", name.strip_prefix('*')?))),
-            );
+            let Some(end) = name.strip_prefix('*') else { continue };
+            for start in domains.iter().filter_map(|domain| domain.strip_suffix('*')) {
+                if !start.is_empty() {
+                    names.insert(format!("{start}a{end}"));
+                }
+            }
         }
         names
     }
@@ -399,6 +395,14 @@ impl<'a> Probed<'a> {
         self.taken.iter().filter(|(_, verdict)| verdict.passes()).map(|(request, _)| request)
     }
 
+    /// The examples that some rule guards.
+    pub(super) fn with_rule(&self) -> impl Iterator<Item = &Request<'a>> {
+        self.taken
+            .iter()
+            .filter(|(_, verdict)| verdict.rule().is_some())
+            .map(|(request, _)| request)
+    }
+
     /// The examples that this rule guards.
     pub(super) fn guarded_by(&self, name: &str) -> Vec<&Request<'a>> {
         let is_guarded =
@@ -409,6 +413,28 @@ impl<'a> Probed<'a> {
             .map(|(request, _)| request)
             .collect()
     }
+}
+
+/// An example of each kind of path that `routes` and the patterns `of_rules` tell apart. `None` if
+/// they are too complex, or the budget is spent.
+fn search_paths(
+    routes: &[Probed<'_>],
+    of_rules: &BTreeSet<String>,
+    budget: &Budget,
+) -> Option<Vec<String>> {
+    let of_routes = routes.iter().filter_map(|route| Some(route.choice.path.as_ref()?.to_string()));
+    let mut patterns: BTreeSet<String> = of_routes.chain(of_rules.iter().cloned()).collect();
+    patterns.insert(LOWER_CASE.to_owned());
+
+    let bytes: usize = patterns.iter().map(String::len).sum();
+    if !budget.spend(bytes * PATTERN_BYTE_STEPS) {
+        return None;
+    }
+    let paths = examples::of(&patterns);
+    if paths.is_none() {
+        budget.spend(FAILED_SEARCH_STEPS);
+    }
+    paths
 }
 
 /// Whether the shorter text is the beginning of the longer one, in any case.

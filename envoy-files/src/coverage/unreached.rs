@@ -78,32 +78,36 @@ fn unreached_paths<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Option<Ve
     let mut unreached: Vec<&PathMatch> = rule.matches.paths.iter().collect();
     for route in forwarding(listeners) {
         let guarded = route.guarded_by(&rule.name);
-        let named = route.route.node.text(RULE);
-        let is_named = named == Some(rule.name.as_str());
-
-        // Whether another lint explains this example: `route-names-no-rule` or
-        // `filter-off-on-route`. The second is silent if the filter is off unless a route enables
-        // it.
-        let is_reported = |(request, verdict): &(Request<'_>, RouteVerdict<'_>)| match verdict {
-            RouteVerdict::UnknownRule => true,
-            RouteVerdict::Off => {
-                let is_off_by_default = listeners
-                    .iter()
-                    .flat_map(|listener| &listener.filters)
-                    .any(|(guard, _)| guard.filter().needs_route());
-                !is_off_by_default
-                    && (is_named || (named.is_none() && rule.matches.matches(&request.target())))
-            }
-            RouteVerdict::Rule(_) | RouteVerdict::Pass | RouteVerdict::Reject => false,
-        };
+        let is_named = route.route.node.text(RULE) == Some(rule.name.as_str());
         // A rule that a route names gets that route's requests, whatever paths it lists.
-        if (is_named && !guarded.is_empty()) || route.taken.iter().any(is_reported) {
+        if (is_named && !guarded.is_empty()) || has_other_lint(listeners, route, rule) {
             return None;
         }
 
         unreached.retain(|path| !guarded.iter().any(|request| has_path(rule, path, request)));
     }
-    (rule.matches.paths.is_empty() || !unreached.is_empty()).then_some(unreached)
+
+    let reaches_all_paths = !rule.matches.paths.is_empty() && unreached.is_empty();
+    if reaches_all_paths { None } else { Some(unreached) }
+}
+
+/// Whether `route-names-no-rule` or `filter-off-on-route` explains an example of this route.
+fn has_other_lint(listeners: &[&Listener<'_>], route: &Probed<'_>, rule: &Rule) -> bool {
+    let is_meant_for_rule = |request: &Request<'_>| match route.route.node.text(RULE) {
+        Some(name) => name == rule.name,
+        None => rule.matches.matches(&request.target()),
+    };
+    route.taken.iter().any(|(request, verdict)| match verdict {
+        RouteVerdict::UnknownRule => true,
+        // `filter-off-on-route` is silent if the filter is off unless a route enables it.
+        RouteVerdict::Off => !is_off_by_default(listeners) && is_meant_for_rule(request),
+        RouteVerdict::Rule(_) | RouteVerdict::Pass | RouteVerdict::Reject => false,
+    })
+}
+
+fn is_off_by_default(listeners: &[&Listener<'_>]) -> bool {
+    let mut filters = listeners.iter().flat_map(|listener| &listener.filters);
+    filters.any(|(guard, _)| guard.filter().needs_route())
 }
 
 /// What is wrong, and what to do.
@@ -130,15 +134,19 @@ fn explain(listeners: &[&Listener<'_>], rule: &Rule, unreached: &[&PathMatch]) -
         return (what, instead);
     }
 
-    let taken = forwarding(listeners).flat_map(|route| &route.taken).filter(|(request, _)| {
-        rule.matches.methods.iter().any(|method| method == request.method)
-            && has_path(rule, first, request)
-    });
-    let taken: Vec<_> = taken.collect();
+    (what, advice(listeners, rule, first))
+}
+
+/// What to do about a `path` of the rule that no request reaches, and that no rewrite explains.
+fn advice(listeners: &[&Listener<'_>], rule: &Rule, path: &PathMatch) -> String {
+    let taken: Vec<_> = forwarding(listeners)
+        .flat_map(|route| &route.taken)
+        .filter(|(request, _)| has_method(rule, request) && has_path(rule, path, request))
+        .collect();
     // An example that the rule matches, but did not get. Its verdict says where it went.
     let other = taken.iter().find(|(request, _)| rule.matches.matches(&request.target()));
 
-    let instead = match other {
+    match other {
         Some((_, RouteVerdict::Rule(other))) => {
             format!(
                 "remove the path, or take it from the rule `{}`, which gets these requests",
@@ -160,8 +168,11 @@ fn explain(listeners: &[&Listener<'_>], rule: &Rule, unreached: &[&PathMatch]) -
             "a path from the list of routes. No route forwards {} with this path",
             rule.matches.methods.join(" or ")
         ),
-    };
-    (what, instead)
+    }
+}
+
+fn has_method(rule: &Rule, request: &Request<'_>) -> bool {
+    rule.matches.methods.iter().any(|method| method == request.method)
 }
 
 /// A route that rewrites an unguarded path to this path of the rule.
@@ -177,10 +188,9 @@ fn rewritten<'r>(
             else {
                 continue;
             };
-            let has_method = |request: &&Request<'_>| {
-                rule.matches.methods.iter().any(|method| method == request.method)
+            let Some(example) = route.passed().find(|request| has_method(rule, request)) else {
+                continue;
             };
-            let Some(example) = route.passed().find(has_method) else { continue };
 
             let mut sources = match path {
                 PathMatch::Prefix(path) | PathMatch::Exact(path) => rewrite.sources(route, path),
@@ -227,22 +237,18 @@ fn reached_by_chance(
         .flat_map(|route| route.guarded_by(&rule.name))
         .collect();
 
-    for path in rule
-        .matches
-        .paths
-        .iter()
-        .filter(|path| !own.iter().any(|request| has_path(rule, path, request)))
-    {
+    for path in &rule.matches.paths {
+        if own.iter().any(|request| has_path(rule, path, request)) || path_text(path) == "/*" {
+            continue;
+        }
+        let Some(Rewritten { listener, route, from, to }) = rewritten(listeners, rule, path) else {
+            continue;
+        };
+
         // Count only a route that is made for this path: its first example is that path. A wider
         // route, such as `/shop/` to `/`, also has `/shop/payments`, but may lead to another
         // service.
-        let is_whole = |rewritten: &Rewritten<'_>| {
-            rewritten.route.passed().next().is_some_and(|first| first.path == rewritten.from)
-        };
-        if path_text(path) != "/*"
-            && let Some(Rewritten { listener, route, from, to }) =
-                rewritten(listeners, rule, path).filter(is_whole)
-        {
+        if route.passed().next().is_some_and(|first| first.path == from) {
             let what = format!(
                 "this route rewrites the unguarded `{from}` to `{to}`, which the rule `{}` names",
                 rule.name

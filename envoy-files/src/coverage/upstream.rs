@@ -11,11 +11,19 @@ use crate::read::examples;
 /// How a route changes paths.
 pub(super) enum Rewrite<'a> {
     None,
-    /// `prefix_rewrite`: how many bytes it replaces at the start (`None` for the whole path), and
-    /// the text that it puts there.
-    Start(Option<usize>, &'a str),
-    /// A pattern, its substitution, and some texts that it matches.
-    Regex(Regex, String, OnceCell<Vec<String>>),
+    /// `prefix_rewrite`.
+    Start {
+        /// How many bytes it replaces. `None` for the whole path.
+        replaced: Option<usize>,
+        start: &'a str,
+    },
+    /// `regex_rewrite`.
+    Regex {
+        regex: Regex,
+        substitution: String,
+        /// Some texts that `regex` matches.
+        texts: OnceCell<Vec<String>>,
+    },
 }
 
 impl<'a> Rewrite<'a> {
@@ -25,7 +33,7 @@ impl<'a> Rewrite<'a> {
         let action = node.get("route")?;
         if let Some(start) = action.text("prefix_rewrite").filter(|start| !start.is_empty()) {
             let prefix = node.text("match.prefix").or(node.text("match.path_separated_prefix"));
-            return Some(Self::Start(prefix.map(str::len), start));
+            return Some(Self::Start { replaced: prefix.map(str::len), start });
         }
 
         if let Some(pattern) = action.text("regex_rewrite.pattern.regex") {
@@ -37,7 +45,8 @@ impl<'a> Rewrite<'a> {
                 substitution =
                     substitution.replace(&format!("\\{group}"), &format!("${{{group}}}"));
             }
-            return Some(Self::Regex(Regex::new(pattern).ok()?, substitution, OnceCell::new()));
+            let regex = Regex::new(pattern).ok()?;
+            return Some(Self::Regex { regex, substitution, texts: OnceCell::new() });
         }
 
         let unknown = ["path_rewrite_policy", "path_rewrite"];
@@ -47,11 +56,11 @@ impl<'a> Rewrite<'a> {
     pub(super) fn apply(&self, path: &str) -> String {
         match self {
             Self::None => path.to_owned(),
-            Self::Start(bytes, start) => {
-                let rest = bytes.and_then(|bytes| path.get(bytes..)).unwrap_or_default();
+            Self::Start { replaced, start } => {
+                let rest = replaced.and_then(|bytes| path.get(bytes..)).unwrap_or_default();
                 format!("{start}{rest}")
             }
-            Self::Regex(regex, substitution, _) => {
+            Self::Regex { regex, substitution, .. } => {
                 regex.replace_all(path, substitution.as_str()).into_owned()
             }
         }
@@ -61,8 +70,8 @@ impl<'a> Rewrite<'a> {
     pub(super) const fn start(&self, route: &Probed<'a>) -> &'a str {
         match self {
             Self::None => route.start,
-            Self::Start(_, start) => start,
-            Self::Regex(..) => "",
+            Self::Start { start, .. } => start,
+            Self::Regex { .. } => "",
         }
     }
 
@@ -81,21 +90,13 @@ impl<'a> Rewrite<'a> {
     fn guess_sources(&self, route: &Probed<'_>, upstream: &str) -> Vec<String> {
         let mut starts = vec![route.start];
         let mut spliced = Vec::new();
-        if let Self::Regex(regex, substitution, texts) = self {
+        if let Self::Regex { regex, substitution, texts } = self {
             starts.push(literal_start(regex.as_str()));
             starts.extend(route.route.node.text("match.safe_regex.regex").map(literal_start));
             let texts =
                 texts.get_or_init(|| examples::matched_by(regex.as_str()).unwrap_or_default());
             starts.extend(texts.iter().map(String::as_str));
-
-            // The pattern may also match in the middle of a path.
-            for (offset, _) in upstream.match_indices(substitution.as_str()) {
-                let head = &upstream[..offset];
-                let end = &upstream[offset + substitution.len()..];
-                if substitution.ends_with('/') || !end.starts_with(char::is_alphanumeric) {
-                    spliced.extend(texts.iter().map(|text| format!("{head}{text}{end}")));
-                }
-            }
+            spliced = undo_in_middle(upstream, substitution, texts);
         }
 
         let mut paths = Vec::new();
@@ -117,6 +118,21 @@ impl<'a> Rewrite<'a> {
         paths.extend(spliced);
         paths
     }
+}
+
+/// Guesses for a pattern that matches in the middle of a path: `upstream` with one occurrence of
+/// `substitution` replaced by one of the `texts` that the pattern matches.
+fn undo_in_middle(upstream: &str, substitution: &str, texts: &[String]) -> Vec<String> {
+    let mut paths = Vec::new();
+    for (offset, _) in upstream.match_indices(substitution) {
+        let head = &upstream[..offset];
+        let end = &upstream[offset + substitution.len()..];
+        let splits_word = !substitution.ends_with('/') && end.starts_with(char::is_alphanumeric);
+        if !splits_word {
+            paths.extend(texts.iter().map(|text| format!("{head}{text}{end}")));
+        }
+    }
+    paths
 }
 
 /// The text before the first special character of a regular expression.

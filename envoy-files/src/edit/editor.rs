@@ -32,13 +32,13 @@ impl<'a> Editor<'a> {
     ) -> String {
         let splices = Splices::new(text, style);
         let mut editor = Self { splices, changed_anchors: BTreeMap::new() };
-        editor.value(root, Slot::Root, old, draft);
+        editor.edit_value(root, Slot::Root, old, draft);
         editor.splices.finish()
     }
 
     /// Gives one value in the text that of `draft`, in place if possible. Values are visited in the
     /// order of the text, so an anchor is settled before its aliases.
-    fn value(&mut self, syntax: &Syntax, slot: Slot<'_>, old: &Value, draft: &Draft) {
+    fn edit_value(&mut self, syntax: &Syntax, slot: Slot<'_>, old: &Value, draft: &Draft) {
         let keeps_text = match (syntax.kind, &draft.content) {
             (Kind::Scalar(_), _) => draft.value() == *old,
             (Kind::Alias(anchor), _) => match self.changed_anchors.get(&anchor) {
@@ -46,13 +46,15 @@ impl<'a> Editor<'a> {
                 None => draft.value() == *old,
             },
             // A pair without braces, as in `[a: b]`, is kept or replaced as a whole.
-            (Kind::Map(Layout::Pair), _) => draft.value() == *old && !self.uses_changed(syntax),
+            (Kind::Map(Layout::Pair), _) => {
+                draft.value() == *old && !self.has_changed_alias(syntax)
+            }
             (Kind::Map(layout), Content::Map(fields)) => {
                 let members = self.fields(syntax, old, fields);
-                self.members(syntax, layout, &members)
+                self.edit_in_place(syntax, layout, &members)
             }
             (Kind::List(layout), Content::List(items)) => {
-                self.members(syntax, layout, &items_of(syntax, old, items))
+                self.edit_in_place(syntax, layout, &items_of(syntax, old, items))
             }
             (Kind::Map(_) | Kind::List(_), _) => false,
         };
@@ -74,14 +76,14 @@ impl<'a> Editor<'a> {
 
     /// Edits a list or a map in place. Returns `false` if the caller has to replace it as a whole,
     /// because no old member stays next to which new ones could be written.
-    fn members(&mut self, syntax: &Syntax, layout: Layout, members: &[Member<'_>]) -> bool {
+    fn edit_in_place(&mut self, syntax: &Syntax, layout: Layout, members: &[Member<'_>]) -> bool {
         if !members.iter().any(Member::stays) {
             return members.is_empty();
         }
         for member in members {
             match member {
                 Member::Kept { child, old, draft } => {
-                    self.value(&child.value, Slot::of(child, layout), old, draft);
+                    self.edit_value(&child.value, Slot::of(child, layout), old, draft);
                 }
                 Member::Removed(child) => self.forget_anchors(child),
                 Member::Untouched(_) | Member::New { .. } => {}
@@ -112,11 +114,14 @@ impl<'a> Editor<'a> {
         let mut members = Vec::new();
         for child in &syntax.children {
             let name = child.name.as_deref().unwrap_or_default();
-            members.push(match drafts.get(name) {
-                _ if child.merges && merged.is_some() => Member::Untouched(child),
-                Some(draft) if !child.merges => Member::Kept { child, old: &old[name], draft },
-                Some(_) | None => Member::Removed(child),
-            });
+            let member = if child.merges {
+                if merged.is_some() { Member::Untouched(child) } else { Member::Removed(child) }
+            } else if let Some(draft) = drafts.get(name) {
+                Member::Kept { child, old: &old[name], draft }
+            } else {
+                Member::Removed(child)
+            };
+            members.push(member);
         }
         for (name, draft) in wanted.iter().filter(|(name, _)| !written.contains(name.as_str())) {
             let inherited = merged.as_ref().and_then(|merged| merged.get(name));
@@ -134,18 +139,17 @@ impl<'a> Editor<'a> {
         if merges.is_empty() {
             return None;
         }
-        if !merges.iter().any(|merge| self.uses_changed(&merge.value)) {
+        if !merges.iter().any(|merge| self.has_changed_alias(&merge.value)) {
             return old.as_object().cloned();
         }
         // After a change, the result is known only for a single `<<: *anchor`.
-        let [Child { value: Syntax { kind: Kind::Alias(anchor), .. }, .. }] = merges[..] else {
-            return None;
-        };
+        let [merge] = merges[..] else { return None };
+        let Kind::Alias(anchor) = &merge.value.kind else { return None };
         self.changed_anchors.get(anchor)?.as_ref()?.as_object().cloned()
     }
 
     /// Whether the value contains an alias of an anchor that has changed or is gone.
-    fn uses_changed(&self, syntax: &Syntax) -> bool {
+    fn has_changed_alias(&self, syntax: &Syntax) -> bool {
         let mut found = false;
         syntax.walk(&mut |value| {
             found |=

@@ -129,11 +129,12 @@ impl<'a> Splices<'a> {
     fn replace_in_block(&mut self, child: &Child, draft: &Draft) {
         let old = &child.value;
         let column = self.lines.column(child.start);
-        // In `- &a name: x`, the anchor would belong to the name.
-        let after_dash = child.name.is_none() && old.anchor.is_none();
+        let is_item = child.name.is_none();
+        // In `- &a name: x`, the anchor would belong to the name, so the members start below it.
+        let after_dash = is_item && old.anchor.is_none();
         let anchor =
             old.anchor.as_ref().map(|anchor| format!(" {}", anchor.text)).unwrap_or_default();
-        let value = if child.name.is_none() && !after_dash && !draft.members().is_empty() {
+        let value = if is_item && old.anchor.is_some() && !draft.members().is_empty() {
             new_line(column + DASH_WIDTH) + &self.style.block_members(draft, column + DASH_WIDTH)
         } else {
             self.style.block_value(draft, column, after_dash)
@@ -164,14 +165,14 @@ impl<'a> Splices<'a> {
             return;
         }
         if layout == Layout::Block {
-            self.in_block(parent, first, members);
+            self.add_and_remove_in_block(parent, first, members);
         } else {
-            self.in_flow(parent, first, members);
+            self.add_and_remove_in_flow(parent, first, members);
         }
     }
 
     /// Adds and removes the members of a block. `first` is the first member that stays.
-    fn in_block(&mut self, parent: &Syntax, first: &Child, members: &[Member<'_>]) {
+    fn add_and_remove_in_block(&mut self, parent: &Syntax, first: &Child, members: &[Member<'_>]) {
         let column = self.lines.column(first.start);
         // In `- name: a`, the map begins on the line of its parent's dash. That line cannot be
         // deleted, and nothing can be inserted above it.
@@ -214,7 +215,7 @@ impl<'a> Splices<'a> {
     /// Adds and removes members in brackets. `first` is the first member that stays.
     ///
     /// Each member owns the comma after it. The last one has a comma only if the old last one had.
-    fn in_flow(&mut self, parent: &Syntax, first: &Child, members: &[Member<'_>]) {
+    fn add_and_remove_in_flow(&mut self, parent: &Syntax, first: &Child, members: &[Member<'_>]) {
         let trailing_comma =
             parent.children.last().is_some_and(|child| self.after_comma(child).is_some());
         let last = members.iter().rposition(|member| !matches!(member, Member::Removed(_)));
@@ -234,23 +235,35 @@ impl<'a> Splices<'a> {
                 Member::Removed(child) => self.delete_in_flow(child, previous.is_some()),
                 Member::New { name, draft } => {
                     let neighbor = previous.unwrap_or(first);
-                    let indentation = self.own_indentation(neighbor);
-                    let gap = indentation
-                        .map_or(self.style.space.to_owned(), |spaces| format!("\n{spaces}"));
-                    let text = self.style.flow_member(*name, draft, indentation);
+                    let text = self.style.flow_member(*name, draft, self.own_indentation(neighbor));
+                    let gap = self.gap_next_to(neighbor);
                     let comma = if needs_comma { "," } else { "" };
-                    if previous.is_none() {
-                        self.insert(first.start, format!("{text}{comma}{gap}"));
-                        continue;
+                    match previous {
+                        Some(previous) => {
+                            self.insert(self.place_after(previous), format!("{gap}{text}{comma}"))
+                        }
+                        None => self.insert(first.start, format!("{text}{comma}{gap}")),
                     }
-                    let mut at = self.after_comma(neighbor).unwrap_or(neighbor.end());
-                    if indentation.is_some() && self.lines.ends_line(at) {
-                        at = self.lines.end(at);
-                    }
-                    self.insert(at, format!("{gap}{text}{comma}"));
                 }
             }
         }
+    }
+
+    /// What separates a new member in brackets from `neighbor`: a line break if `neighbor` starts
+    /// its line, or else a space.
+    fn gap_next_to(&self, neighbor: &Child) -> String {
+        match self.own_indentation(neighbor) {
+            Some(indentation) => format!("\n{indentation}"),
+            None => self.style.space.to_owned(),
+        }
+    }
+
+    /// Where a new member goes after `child` in brackets: after its comma, and after its comment if
+    /// it has a line of its own.
+    fn place_after(&self, child: &Child) -> usize {
+        let at = self.after_comma(child).unwrap_or(child.end());
+        let has_own_line = self.lines.follows_break(child.start) && self.lines.ends_line(at);
+        if has_own_line { self.lines.end(at) } else { at }
     }
 
     /// Deletes a member with its comma, and with its line or the spaces on one side.

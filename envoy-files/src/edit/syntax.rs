@@ -10,6 +10,9 @@ use super::lines::{Lines, WHITESPACE};
 /// The parser's number for an anchor. A name can be used for several anchors.
 pub(super) type AnchorId = usize;
 
+/// The parser's number for a value without an anchor.
+const NO_ANCHOR: AnchorId = 0;
+
 /// A value in the text.
 #[derive(Debug)]
 pub(super) struct Syntax {
@@ -105,33 +108,21 @@ impl Reader<'_> {
 
     fn value(&mut self, event: &Event<'_>, span: Span) -> Option<Syntax> {
         let span = span.byte_range()?;
-        let layout = |style: &StructureStyle| match style {
-            StructureStyle::Block => Layout::Block,
-            // The span is that of the opening bracket, so an empty one means that there is none.
-            StructureStyle::Flow if span.is_empty() => Layout::Pair,
-            StructureStyle::Flow => Layout::Flow,
-        };
+
         let (kind, anchor_id, has_tag) = if let Event::Scalar(_, style, anchor, tag) = event {
             (Kind::Scalar(*style), *anchor, tag.is_some())
         } else if let Event::SequenceStart(style, anchor, tag) = event {
-            (Kind::List(layout(style)), *anchor, tag.is_some())
+            (Kind::List(layout_of(style, &span)), *anchor, tag.is_some())
         } else if let Event::MappingStart(style, anchor, tag) = event {
-            (Kind::Map(layout(style)), *anchor, tag.is_some())
+            (Kind::Map(layout_of(style, &span)), *anchor, tag.is_some())
         } else if let Event::Alias(anchor) = event {
-            (Kind::Alias(*anchor), 0, false)
+            (Kind::Alias(*anchor), NO_ANCHOR, false)
         } else {
             return None;
         };
 
         let first_token = self.lines.next_token(self.at);
-        let mut anchor = None;
-        // An anchor and a tag can precede the content, in either order. The id 0 means no anchor.
-        for _ in 0..usize::from(anchor_id != 0) + usize::from(has_tag) {
-            let text = self.property();
-            if text.starts_with('&') {
-                anchor = Some(Anchor { id: anchor_id, text });
-            }
-        }
+        let anchor = self.anchor_and_tag(anchor_id, has_tag);
 
         let mut start = self.lines.next_token(self.at);
         let mut children = Vec::new();
@@ -145,6 +136,19 @@ impl Reader<'_> {
         }
         let head = first_token.min(start);
         Some(Syntax { kind, anchor, head, content: start..self.at, children })
+    }
+
+    /// Moves past a value's anchor and tag, which can come in either order. Returns the anchor.
+    fn anchor_and_tag(&mut self, id: AnchorId, has_tag: bool) -> Option<Anchor> {
+        let properties = usize::from(id != NO_ANCHOR) + usize::from(has_tag);
+        let mut anchor = None;
+        for _ in 0..properties {
+            let text = self.property();
+            if text.starts_with('&') {
+                anchor = Some(Anchor { id, text });
+            }
+        }
+        anchor
     }
 
     /// Reads an anchor or a tag.
@@ -218,5 +222,14 @@ impl Reader<'_> {
     fn take(&mut self, sign: char) -> Option<usize> {
         self.at = self.lines.after(self.at, sign)?;
         Some(self.at)
+    }
+}
+
+/// `bracket` is the range of the opening bracket, and is empty if there is none.
+fn layout_of(style: &StructureStyle, bracket: &Range<usize>) -> Layout {
+    match style {
+        StructureStyle::Block => Layout::Block,
+        StructureStyle::Flow if bracket.is_empty() => Layout::Pair,
+        StructureStyle::Flow => Layout::Flow,
     }
 }

@@ -136,9 +136,7 @@ fn first_command(text: &str) -> Option<Command<'_>> {
     let name = &text[1..text.len() - after_name.len()];
 
     let (argument, rest) = match after_name.strip_prefix('(') {
-        Some(inside) => inside
-            .match_indices(')')
-            .find_map(|(offset, _)| Some((&inside[..offset], after_end(&inside[offset + 1..])?)))?,
+        Some(inside) => split_argument(inside)?,
         None => ("", after_end(after_name)?),
     };
 
@@ -148,14 +146,23 @@ fn first_command(text: &str) -> Option<Command<'_>> {
     Some(Command { text: &text[..text.len() - rest.len()], name, argument })
 }
 
+/// Splits the text after a command's `(` into the argument, and what follows the command.
+fn split_argument(text: &str) -> Option<(&str, &str)> {
+    for (offset, _) in text.match_indices(')') {
+        if let Some(rest) = after_end(&text[offset + 1..]) {
+            return Some((&text[..offset], rest));
+        }
+    }
+    None
+}
+
 /// What follows an optional `:length` and the closing `%`.
 fn after_end(text: &str) -> Option<&str> {
-    let digits = text.strip_prefix(':');
-    digits
-        .map_or(text, |length| {
-            length.trim_start_matches(|character: char| character.is_ascii_digit())
-        })
-        .strip_prefix('%')
+    let after_length = match text.strip_prefix(':') {
+        Some(length) => length.trim_start_matches(|character: char| character.is_ascii_digit()),
+        None => text,
+    };
+    after_length.strip_prefix('%')
 }
 
 #[cfg(test)]

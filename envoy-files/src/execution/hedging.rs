@@ -20,19 +20,23 @@ pub(crate) fn may_hedge(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
     let mut choices = route.node.items("route.weighted_clusters.clusters");
     choices.extend(route.node.get("route"));
     let is_static = |name: &str| gateway.cluster(name).is_some() && !gateway.can_replace(name);
-    let has_filters = |options: Node<'_>| match &options.items_if_list("http_filters")[..] {
+
+    choices.iter().all(|choice| choice.get("cluster_header").is_none())
+        && route.clusters().into_iter().all(is_static)
+        && gateway
+            .clusters_of(route)
+            .into_iter()
+            .all(|cluster| !has_retry_policy(cluster) && !has_upstream_filters(cluster))
+}
+
+fn has_upstream_filters(cluster: &Node<'_>) -> bool {
+    let Some(options) = http_options(cluster) else { return false };
+    match options.items_if_list("http_filters").as_slice() {
         // Our own filter `NOT_INTERNAL`, followed by Envoy's codec, does not count: `--into`
         // removes it when the cluster's rules leave direct mode.
         [filter, _codec] => filter.text("name") != Some(NOT_INTERNAL),
         filters => !filters.is_empty(),
-    };
-
-    let is_unsafe =
-        |cluster| has_retry_policy(cluster) || http_options(cluster).is_some_and(has_filters);
-
-    choices.iter().all(|choice| choice.get("cluster_header").is_none())
-        && route.clusters().into_iter().all(is_static)
-        && !gateway.clusters_of(route).into_iter().any(is_unsafe)
+    }
 }
 
 /// Whether the cluster's options have a retry policy, which makes [`HEDGE`] unsafe.

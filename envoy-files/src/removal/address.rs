@@ -38,12 +38,15 @@ impl Address {
         for part in &self.0 {
             let parent = value?;
             let step = if let Some(name) = part.as_str() {
-                parent.is_object().then(|| Step::Field(name.to_owned()))?
+                if !parent.is_object() {
+                    return None;
+                }
+                Step::Field(name.to_owned())
             } else if let Some(index) = part.as_u64() {
                 Step::Item(index.try_into().ok()?)
             } else {
                 let (field, wanted) = part.as_object()?.iter().next()?;
-                Step::Item(parent.as_array()?.iter().position(|item| item[field] == *wanted)?)
+                Step::Item(position_of(parent, field, wanted)?)
             };
             value = child(parent, &step);
             steps.push(step);
@@ -87,14 +90,18 @@ fn child<'v>(parent: &'v Value, step: &Step) -> Option<&'v Value> {
 
 /// How an address names the item at `index`: by a field that finds it first, or else by its index.
 fn identity(list: &Value, index: usize) -> Value {
-    let is_unique = |field: &&str| {
-        let own = &list[index][field];
-        let mut all = list.as_array().into_iter().flatten();
+    for field in IDENTITIES {
+        let value = &list[index][field];
         // A name that `--into` gave to a route identifies nothing, because removal takes it away.
-        !own.is_null()
-            && !own.as_str().is_some_and(|name| name.starts_with(GIVEN_ROUTE_NAME))
-            && all.position(|item| item[field] == *own) == Some(index)
-    };
-    let field = IDENTITIES.into_iter().find(is_unique);
-    field.map_or(index.into(), |field| json!({ field: list[index][field] }))
+        let is_given_name = value.as_str().is_some_and(|name| name.starts_with(GIVEN_ROUTE_NAME));
+        if !value.is_null() && !is_given_name && position_of(list, field, value) == Some(index) {
+            return json!({ field: value });
+        }
+    }
+    index.into()
+}
+
+/// The index of the first item whose `field` has this `value`.
+fn position_of(list: &Value, field: &str, value: &Value) -> Option<usize> {
+    list.as_array()?.iter().position(|item| item[field] == *value)
 }

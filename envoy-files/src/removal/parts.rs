@@ -78,24 +78,37 @@ fn in_manager<'a>(gateway: &Gateway<'a>, manager: &Manager<'a>) -> Vec<Node<'a>>
 
 /// The clusters, internal listeners and extension that all Latchkey filters share.
 fn shared<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
+    let mut ours = in_bootstrap(gateway);
+    ours.extend(in_clusters(gateway));
+    ours
+}
+
+/// The generated listeners, and the extension for internal listeners unless the user has one too.
+fn in_bootstrap<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
     let listeners = gateway
         .bootstrap
         .iter()
         .flat_map(|bootstrap| bootstrap.items("static_resources.listeners"));
-    let (mut ours, users): (Vec<_>, Vec<_>) = listeners.partition(is_generated);
-    let users = users.iter().chain(gateway.managers.iter().map(|manager| &manager.listener));
-    let has_own_internal = users
-        .filter(|listener| !is_generated(listener))
-        .any(|listener| listener.get("internal_listener").is_some());
-    // The extension for internal listeners goes too, unless the user has such a listener.
-    if !ours.is_empty() && !has_own_internal {
+    let (mut ours, others): (Vec<_>, Vec<_>) = listeners.partition(is_generated);
+
+    let with_manager = gateway.managers.iter().map(|manager| &manager.listener);
+    let user_has_internal = others
+        .iter()
+        .chain(with_manager)
+        .any(|listener| !is_generated(listener) && listener.get("internal_listener").is_some());
+    if !ours.is_empty() && !user_has_internal {
         let extensions =
             gateway.bootstrap.iter().flat_map(|bootstrap| bootstrap.items("bootstrap_extensions"));
         ours.extend(
             extensions.filter(|extension| extension.typed_config_of("InternalListener").is_some()),
         );
     }
+    ours
+}
 
+/// Latchkey's clusters, the undo record, and Latchkey's upstream filters in the user's clusters.
+fn in_clusters<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
+    let mut ours = Vec::new();
     let routes =
         gateway.managers.iter().filter_map(|manager| gateway.all_routes(manager)).flatten();
     let routed: Vec<&str> = routes.flat_map(|route| route.clusters()).collect();
@@ -142,11 +155,7 @@ struct Removals {
 impl Search<'_, '_> {
     /// Searches `parent`, which is the value at `path`.
     fn within(&mut self, parent: &Value, path: &str) -> Removals {
-        let fields = parent.as_object().into_iter().flatten();
-        let fields = fields.map(|(name, value)| (Step::Field(name.clone()), value));
-        let items = parent.as_array().into_iter().flatten().enumerate();
-        let members: Vec<_> =
-            fields.chain(items.map(|(index, item)| (Step::Item(index), item))).collect();
+        let members = members(parent);
 
         let mut changes = Vec::new();
         let mut is_emptied = !members.is_empty();
@@ -174,5 +183,18 @@ impl Search<'_, '_> {
         }
 
         Removals { changes, is_emptied }
+    }
+}
+
+/// The fields of a map, or the items of a list, each with the step that leads to it.
+fn members(parent: &Value) -> Vec<(Step, &Value)> {
+    match parent {
+        Value::Object(fields) => {
+            fields.iter().map(|(name, value)| (Step::Field(name.clone()), value)).collect()
+        }
+        Value::Array(items) => {
+            items.iter().enumerate().map(|(index, item)| (Step::Item(index), item)).collect()
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Vec::new(),
     }
 }

@@ -61,6 +61,13 @@ enum Entry {
     Text { at: Address, was: String },
 }
 
+/// The roots of the two configurations whose differences the record lists.
+#[derive(Clone, Copy)]
+struct Roots<'a> {
+    stripped: &'a Value,
+    own: &'a Value,
+}
+
 /// Keeps a `null` apart from a missing field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(deserializer).map(Some)
@@ -131,8 +138,8 @@ impl Record {
 
     /// Notes how a configuration without Latchkey's parts differs from the user's `own`.
     pub(super) fn compare(&mut self, stripped: &Source, own: &Source) -> Result<(), InputError> {
-        let values = [&stripped.yaml.value, &own.yaml.value];
-        self.compare_values(values, &[], values.map(Some));
+        let roots = Roots { stripped: &stripped.yaml.value, own: &own.yaml.value };
+        self.compare_values(roots, &[], Some(roots.stripped), Some(roots.own));
 
         // With the values restored, what still differs is only spelling.
         let (restored, _) = self.restore(stripped, None)?;
@@ -144,27 +151,38 @@ impl Record {
         Ok(())
     }
 
-    /// Adds an entry for each smallest difference below `steps`. Each array has the side with the
-    /// changes of `--into` first, and the user's side second.
-    fn compare_values(&mut self, roots: [&Value; 2], steps: &[Step], values: [Option<&Value>; 2]) {
+    /// Adds an entry for each smallest difference below `steps`, where `--into` has changed the
+    /// user's value from `was` into `to`.
+    fn compare_values(
+        &mut self,
+        roots: Roots<'_>,
+        steps: &[Step],
+        to: Option<&Value>,
+        was: Option<&Value>,
+    ) {
+        if to == was {
+            return;
+        }
+
         let below = |step: Step| [steps, &[step]].concat();
-        match values {
-            [to, was] if to == was => {}
-            [Some(Value::Object(to)), Some(Value::Object(was))] => {
-                for name in to.keys().chain(was.keys().filter(|name| !to.contains_key(*name))) {
-                    let values = [to.get(name), was.get(name)];
-                    self.compare_values(roots, &below(Step::Field(name.clone())), values);
+        match (to, was) {
+            (Some(Value::Object(to)), Some(Value::Object(was))) => {
+                let removed = was.keys().filter(|name| !to.contains_key(*name));
+                for name in to.keys().chain(removed) {
+                    let steps = below(Step::Field(name.clone()));
+                    self.compare_values(roots, &steps, to.get(name), was.get(name));
                 }
             }
-            [Some(Value::Array(to)), Some(Value::Array(was))] if to.len() == was.len() => {
+            (Some(Value::Array(to)), Some(Value::Array(was))) if to.len() == was.len() => {
                 for index in 0..to.len() {
-                    let values = [to.get(index), was.get(index)];
-                    self.compare_values(roots, &below(Step::Item(index)), values);
+                    let steps = below(Step::Item(index));
+                    self.compare_values(roots, &steps, to.get(index), was.get(index));
                 }
             }
-            [to, was] => {
-                let at = Address::of(roots[0], steps);
-                let mentions = Some(mentions(roots[1], &at, to)).filter(|count| *count > 0);
+            _ => {
+                let at = Address::of(roots.stripped, steps);
+                let count = mentions(roots.own, &at, to);
+                let mentions = if count > 0 { Some(count) } else { None };
                 self.entries.push(Entry::Set { at, to: to.cloned(), was: was.cloned(), mentions });
             }
         }
@@ -177,42 +195,59 @@ impl Record {
         stripped: &Source,
         listener: Option<&str>,
     ) -> Result<(Source, Vec<String>), InputError> {
-        let is_meant = |at: &Address| listener.is_none_or(|name| at.is_in_listener(name));
         let root = &stripped.yaml.value;
 
         let mut changes = Vec::new();
         let mut left = Vec::new();
         for entry in &self.entries {
             let Entry::Set { at, to, was, mentions: before } = entry else { continue };
-            let found = at.find(root);
-            // Skip other listeners, and values that are already back at `was`.
-            if !is_meant(at) || found.as_ref().is_some_and(|(_, now)| *now == was.as_ref()) {
+            if !is_in_scope(at, listener) {
+                continue;
+            }
+            let Some((steps, now)) = at.find(root) else {
+                left.push(at.last_field().to_owned());
+                continue;
+            };
+            if now == was.as_ref() {
                 continue;
             }
 
             // Undo a value only if it is still the one that `--into` set, and if the user has not
             // begun to read the token's payload that it stores.
             let is_unused = mentions(root, at, to.as_ref()) <= before.unwrap_or_default();
-            match (found.filter(|(_, now)| *now == to.as_ref() && is_unused), was) {
-                (Some((steps, _)), Some(was)) => {
-                    changes.push(Change::set(path_of_steps(&steps), was.clone()));
-                }
-                (Some((steps, _)), None) => changes.push(Change::remove(path_of_steps(&steps))),
-                (None, _) => left.push(at.last_field().to_owned()),
+            if now != to.as_ref() || !is_unused {
+                left.push(at.last_field().to_owned());
+                continue;
             }
+            changes.push(match was {
+                Some(was) => Change::set(path_of_steps(&steps), was.clone()),
+                None => Change::remove(path_of_steps(&steps)),
+            });
         }
 
         let restored = stripped.changed(&changes)?;
-        let spellings = self.entries.iter().filter_map(|entry| {
-            let Entry::Text { at, was } = entry else { return None };
-            if !is_meant(at) {
-                return None;
-            }
-            let (steps, _) = at.find(&restored.yaml.value)?;
-            Some(Spelling { steps, text: was.clone() })
-        });
-        Ok((restored.respelled(spellings.take(SPELLINGS_MAX).collect())?, left))
+        let spellings = self.spellings(&restored.yaml.value, listener);
+        Ok((restored.respelled(spellings)?, left))
     }
+
+    /// The recorded spellings whose place `root` still has, in one `listener` or everywhere.
+    fn spellings(&self, root: &Value, listener: Option<&str>) -> Vec<Spelling> {
+        let mut spellings = Vec::new();
+        for entry in &self.entries {
+            if spellings.len() < SPELLINGS_MAX
+                && let Entry::Text { at, was } = entry
+                && is_in_scope(at, listener)
+                && let Some((steps, _)) = at.find(root)
+            {
+                spellings.push(Spelling { steps, text: was.clone() });
+            }
+        }
+        spellings
+    }
+}
+
+fn is_in_scope(at: &Address, listener: Option<&str>) -> bool {
+    listener.is_none_or(|name| at.is_in_listener(name))
 }
 
 /// If `at` is a `payload_in_metadata` with the value `name`, counts the other texts in its listener

@@ -89,20 +89,7 @@ fn check_cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findin
         found.add(Lint::CooldownRefusesHonest, place(".cooldown_s"), what, instead);
     }
 
-    // Whether one entry can match several steps of a checkout. For a regular expression we guess:
-    // it has alternatives or an open end, or it takes a made-up word after its fixed start.
-    let is_several = |path: &PathMatch| match path {
-        PathMatch::Prefix(_) => true,
-        PathMatch::Regex(regex) if regex.template().is_none() => {
-            let pattern = regex.pattern().trim_start_matches('^');
-            let start = pattern.split(['.', '[', '(', '\\']).next().unwrap_or_default();
-            let takes = |step: &&str| has_path(path, &format!("{start}{step}"));
-            pattern.contains('|') || pattern.ends_with(".*") || ["step", "/step"].iter().any(takes)
-        }
-        PathMatch::Regex(_) | PathMatch::Exact(_) => false,
-    };
-
-    if matches.paths.len() > 1 || matches.paths.iter().any(is_several) {
+    if matches.paths.len() > 1 || matches.paths.iter().any(may_match_several_steps) {
         let what = format!(
             "the rule `{name}` has a cooldown and several paths, so one step can block the next"
         );
@@ -110,6 +97,24 @@ fn check_cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findin
                        rule without one for the others";
         found.add(Lint::CooldownRefusesHonest, place(".paths"), what, instead);
     }
+}
+
+/// Whether one entry can match several steps of a checkout. For a regular expression we guess: it
+/// has alternatives or an open end, or it takes a made-up word after its fixed start.
+fn may_match_several_steps(path: &PathMatch) -> bool {
+    let pattern = match path {
+        PathMatch::Prefix(_) => return true,
+        PathMatch::Regex(regex) if regex.template().is_none() => {
+            regex.pattern().trim_start_matches('^')
+        }
+        PathMatch::Regex(_) | PathMatch::Exact(_) => return false,
+    };
+    if pattern.contains('|') || pattern.ends_with(".*") {
+        return true;
+    }
+
+    let start = pattern.split(['.', '[', '(', '\\']).next().unwrap_or_default();
+    ["step", "/step"].iter().any(|step| has_path(path, &format!("{start}{step}")))
 }
 
 /// Whether the cookie's name is that of a known cookie whose value changes with each response.
@@ -156,31 +161,39 @@ fn may_fit_pattern(pattern: &PathMatch, other: &PathMatch) -> bool {
 
 /// Whether one request may fit both matches.
 fn overlap(one: &Match, other: &Match) -> bool {
-    let shares_path = |outer: &Match, inner: &Match| {
-        outer.paths.iter().any(|by| {
-            inner
-                .paths
-                .iter()
-                .any(|path| covers_path(by, path, outer.ignore_case) || may_fit_pattern(by, path))
-        })
-    };
-    let has_host = |outer: &Match, inner: &Match| {
-        outer.hosts.is_empty()
-            || outer.hosts.iter().any(|by| inner.hosts.iter().any(|host| covers_host(by, host)))
-    };
-
-    // Two `match.when` exclude each other if they demand different exact values of one part.
-    let is_exact = |choice: &Choice| matches!(choice, Choice::Text(_) | Choice::Number(_));
-    let excludes_other = |(part, choices): &(Part, Vec<Choice>)| {
-        other.when.iter().flat_map(|when| &when.parts).any(|(same, others)| {
-            same == part
-                && choices.iter().chain(others).all(is_exact)
-                && !choices.iter().any(|choice| others.contains(choice))
-        })
-    };
-
     one.methods.iter().any(|method| other.methods.contains(method))
-        && (shares_path(one, other) || shares_path(other, one))
-        && (has_host(one, other) || has_host(other, one))
-        && !one.when.iter().flat_map(|when| &when.parts).any(excludes_other)
+        && (takes_a_path_of(one, other) || takes_a_path_of(other, one))
+        && (takes_a_host_of(one, other) || takes_a_host_of(other, one))
+        && !have_exclusive_conditions(one, other)
+}
+
+fn takes_a_path_of(outer: &Match, inner: &Match) -> bool {
+    outer.paths.iter().any(|by| {
+        inner
+            .paths
+            .iter()
+            .any(|path| covers_path(by, path, outer.ignore_case) || may_fit_pattern(by, path))
+    })
+}
+
+fn takes_a_host_of(outer: &Match, inner: &Match) -> bool {
+    outer.hosts.is_empty()
+        || outer.hosts.iter().any(|by| inner.hosts.iter().any(|host| covers_host(by, host)))
+}
+
+/// Two `match.when` exclude each other if they demand different exact values of one part.
+fn have_exclusive_conditions(one: &Match, other: &Match) -> bool {
+    let (Some(when), Some(other_when)) = (&one.when, &other.when) else { return false };
+    let is_exact = |choice: &Choice| matches!(choice, Choice::Text(_) | Choice::Number(_));
+
+    for (part, choices) in &when.parts {
+        for (other_part, other_choices) in &other_when.parts {
+            let are_exact = choices.iter().chain(other_choices).all(is_exact);
+            let share_value = choices.iter().any(|choice| other_choices.contains(choice));
+            if other_part == part && are_exact && !share_value {
+                return true;
+            }
+        }
+    }
+    false
 }
