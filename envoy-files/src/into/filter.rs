@@ -47,22 +47,25 @@ pub(super) fn place(
         Some(translator) if is_attached => translator,
         Some(_) | None => router,
     };
-    // `before` and `after` are the indexes at which the helpers on each side are inserted.
     let kept_at = kept_index(all, is_attached);
-    let (before, after) = kept_at.map_or((end, end), |index| (index, index + 1));
 
     // Without CORS before Latchkey, browsers could not read replays.
-    for cors in all[end..].iter().filter(|filter| filter.kind == "Cors" && kept_at.is_none()) {
-        plan.change(Change::remove(cors.node.path()));
-        plan.change(Change::insert(list.path(), end, cors.node.value().clone()));
-        plan.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
+    if kept_at.is_none() {
+        for cors in all[end..].iter().filter(|filter| filter.kind == "Cors") {
+            plan.change(Change::remove(cors.node.path()));
+            plan.change(Change::insert(list.path(), end, cors.node.value().clone()));
+            plan.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
+        }
     }
 
     let mut helpers: Vec<Value> = route_refresher(target.manager).into_iter().collect();
     helpers.extend(carriers.before.clone());
     let old = indexes_of(all, &[ROUTE_REFRESHER, CARRIER_BEFORE]);
-    let first = kept_at.and_then(|index| index.checked_sub(helpers.len()));
-    put_helpers(list.path(), all, &old, &helpers, Position { before, first }, plan);
+    let position = match kept_at {
+        Some(index) => Position { insert_before: index, stay_at: index.checked_sub(helpers.len()) },
+        None => Position { insert_before: end, stay_at: None },
+    };
+    put_helpers(list.path(), all, &old, &helpers, position, plan);
 
     match (target.guard, kept_at) {
         (Some(guard), Some(_)) => update(guard, rules, request, plan)?,
@@ -76,7 +79,10 @@ pub(super) fn place(
     }
 
     let old = indexes_of(all, &[CARRIER_AFTER]);
-    let position = Position { before: after, first: kept_at.map(|index| index + 1) };
+    let position = match kept_at {
+        Some(index) => Position { insert_before: index + 1, stay_at: Some(index + 1) },
+        None => Position { insert_before: end, stay_at: None },
+    };
     put_helpers(list.path(), all, &old, carriers.after.as_slice(), position, plan);
     Ok(())
 }
@@ -117,9 +123,9 @@ fn route_refresher(manager: &Manager<'_>) -> Option<Value> {
 #[derive(Clone, Copy)]
 struct Position {
     /// The index before which new filters go.
-    before: usize,
+    insert_before: usize,
     /// If the old filters already begin at this index, they stay there.
-    first: Option<usize>,
+    stay_at: Option<usize>,
 }
 
 /// Replaces our filters at the indexes `old` by the `wanted` ones.
@@ -128,11 +134,11 @@ fn put_helpers(
     all: &[Filter<'_>],
     old: &[usize],
     wanted: &[Value],
-    Position { before, first }: Position,
+    Position { insert_before, stay_at }: Position,
     plan: &mut Plan,
 ) {
     let is_in_place =
-        first.is_some_and(|first| old.iter().copied().eq(first..first + wanted.len()));
+        stay_at.is_some_and(|first| old.iter().copied().eq(first..first + wanted.len()));
     if is_in_place {
         for (index, filter) in old.iter().zip(wanted) {
             plan.change(Change::set(all[*index].node.path(), filter.clone()));
@@ -150,7 +156,7 @@ fn put_helpers(
             _ => "removes the carried values from unguarded requests",
         };
         let comment = format!("Latchkey generated this filter. It {purpose}.");
-        plan.change(Change::insert(list, before, filter.clone()).with_comment(comment));
+        plan.change(Change::insert(list, insert_before, filter.clone()).with_comment(comment));
     }
 }
 

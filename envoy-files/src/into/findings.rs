@@ -149,14 +149,15 @@ fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings
 }
 
 /// Adds to `plan` the obstacles for a filter that is already in the file, if its rules are
-/// *detached*: the filter sends their requests upstream itself. The result has no meaning.
-fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
+/// *detached*: the filter sends their requests upstream itself.
+fn check_existing(target: &Target<'_>, plan: &mut Plan) {
     check_stale_route(target, plan);
+
     // `--into` generates nothing for a setup by hand, or for a bootstrap within a dump.
-    if manager::is_hand_written(target)
-        || target.gateway.bootstrap.as_ref().is_none_or(|bootstrap| !bootstrap.path().is_empty())
-    {
-        return None;
+    let is_bootstrap_file =
+        target.gateway.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.path().is_empty());
+    if manager::is_hand_written(target) || !is_bootstrap_file {
+        return;
     }
 
     let mut name = None;
@@ -172,17 +173,33 @@ fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
         }
     }
 
-    let reaches: Vec<_> = reaches.iter().collect();
-    let mut wanted = Listener::build(target, name?, &reaches, Monitoring::ByRoutes).ok()?;
+    if let Some(name) = name {
+        let reaches: Vec<_> = reaches.iter().collect();
+        check_internal_listener(target, name, &reaches, plan);
+    }
+}
+
+/// Adds to `plan` the obstacles for the internal listener `name`, and a refusal if the file's
+/// listener no longer follows the routes in `reaches`.
+fn check_internal_listener(
+    target: &Target<'_>,
+    name: &str,
+    reaches: &[&Reach<'_>],
+    plan: &mut Plan,
+) {
+    let Ok(mut wanted) = Listener::build(target, name, reaches, Monitoring::ByRoutes) else {
+        return;
+    };
     for obstacle in wanted.obstacles.drain(..) {
         obstacle.refuse(target, plan);
     }
 
-    // Stop if the listener is up to date.
-    let path = outdated(target, &wanted)?;
-
-    // Also stop if it only lacks the monitoring. That is safe, and `note_gains` reports it.
-    outdated(target, &Listener::build(target, name?, &reaches, Monitoring::Off).ok()?)?;
+    let Some(path) = outdated(target, &wanted) else { return };
+    // A listener that only lacks the monitoring is safe, and `note_gains` reports it.
+    let Ok(unmonitored) = Listener::build(target, name, reaches, Monitoring::Off) else { return };
+    if outdated(target, &unmonitored).is_none() {
+        return;
+    }
 
     let what = format!(
         "the listener `{}` no longer follows the routes of {}",
@@ -190,24 +207,19 @@ fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
         target.listener()
     );
     plan.refuse(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, RUN_AGAIN);
-    Some(())
 }
 
 /// Adds a refusal to `plan` if a filter may make Envoy choose another route than the one that
-/// Latchkey reads. The result has no meaning, and only lets `?` return early.
-fn check_stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
+/// Latchkey reads.
+fn check_stale_route(target: &Target<'_>, plan: &mut Plan) {
     let manager = target.manager;
-    let guard = target.guard?;
+    let Some(guard) = target.guard else { return };
     // Only the last filter before Latchkey and its carrier matters. After an earlier filter has
     // discarded the route, nearly any next filter makes Envoy choose it again.
-    let last = guard.before().iter().rfind(|filter| filter.name() != CARRIER_BEFORE)?;
-    let routes = target.gateway.all_routes(manager)?;
-
-    let has_conditions = |route: &Route<'_>| {
-        let mut headers = route.node.items("match.headers").into_iter();
-        headers.any(|header| header.text("name") != Some(":method"))
-            || !first_listener_conditions(&route.node).is_empty()
+    let Some(last) = guard.before().iter().rfind(|filter| filter.name() != CARRIER_BEFORE) else {
+        return;
     };
+    let Some(routes) = target.gateway.all_routes(manager) else { return };
 
     let can_change =
         routes.len() > 1 && (routes.iter().any(has_conditions) || manager.rewrites_path(last));
@@ -222,7 +234,13 @@ fn check_stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
         );
         plan.refuse(Lint::ExecutionDiffers, target.place(last.node.path()), &what, RUN_AGAIN);
     }
-    Some(())
+}
+
+/// Whether the route matches by something that a filter can change, apart from path and method.
+fn has_conditions(route: &Route<'_>) -> bool {
+    let mut headers = route.node.items("match.headers").into_iter();
+    headers.any(|header| header.text("name") != Some(":method"))
+        || !first_listener_conditions(&route.node).is_empty()
 }
 
 /// The path at which the file's internal listener or its helper filters differ from the `wanted`
@@ -234,16 +252,22 @@ fn outdated(target: &Target<'_>, wanted: &Listener) -> Option<String> {
     ejection::allow_longer_times(&mut listener, actual.listener.value());
 
     let routes = &listener["filter_chains"][0]["filters"][0]["typed_config"]["route_config"];
-    let of_routes = difference(&actual.node.get("route_config")?, routes);
-    let carrier = |name: &str, wanted: &Option<Value>| {
-        let actual = target.manager.filters.iter().find(|filter| filter.name() == name);
-        let differs = actual.map(|filter| filter.node.value()) != wanted.as_ref();
-        differs.then(|| target.manager.node.path_of("http_filters"))
-    };
-    of_routes
-        .or_else(|| wanted.changes.first().map(|change| change.path.clone()))
-        .or_else(|| carrier(CARRIER_BEFORE, &wanted.carriers.before))
-        .or_else(|| carrier(CARRIER_AFTER, &wanted.carriers.after))
+    if let Some(path) = difference(&actual.node.get("route_config")?, routes) {
+        return Some(path);
+    }
+    if let Some(change) = wanted.changes.first() {
+        return Some(change.path.clone());
+    }
+
+    for (name, carrier) in
+        [(CARRIER_BEFORE, &wanted.carriers.before), (CARRIER_AFTER, &wanted.carriers.after)]
+    {
+        let present = target.manager.filters.iter().find(|filter| filter.name() == name);
+        if present.map(|filter| filter.node.value()) != carrier.as_ref() {
+            return Some(target.manager.node.path_of("http_filters"));
+        }
+    }
+    None
 }
 
 /// The path of the first difference.

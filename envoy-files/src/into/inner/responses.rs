@@ -60,27 +60,27 @@ impl Responses {
     /// Finds the headers of `route`, which is one of `all`, that the internal listener must decide.
     fn add_route(&mut self, route: &Route<'_>, all: &[&Route<'_>], certain: &[Route<'_>]) {
         let weighted = route.node.items("route.weighted_clusters.clusters");
-        // The levels begin with the weighted clusters, and the route itself follows them.
         for (index, level) in levels(route).iter().enumerate() {
+            // The levels begin with the weighted clusters, and the route itself follows them.
+            let is_cluster_level = index < weighted.len();
+            let is_route_level = index == weighted.len();
+
             for change in header_changes(level, Side::Response) {
                 let name = &change.name;
                 let is_addition = change.edit != Edit::Remove;
 
                 // Each listener chooses its own weighted cluster.
-                let is_of_cluster = index < weighted.len() && is_addition;
+                let is_of_cluster = is_cluster_level && is_addition;
                 // Envoy applies no route to the filter's reply if that route responds directly.
                 let is_skipped = !route.forwards() && has(certain, route);
                 // With `runtime_fraction`, a replay can take another route.
                 let is_by_chance =
-                    index == weighted.len() && name != "set-cookie" && has_fraction(&route.host);
+                    is_route_level && name != "set-cookie" && has_fraction(&route.host);
 
-                let lacks_header = |other: &&Route<'_>| {
-                    other.host.path() == route.host.path() && !adds(&other.node, name)
-                };
                 if is_by_chance
                     && is_addition
                     && stored(name, STORES_COOKIES)
-                    && all.iter().any(lacks_header)
+                    && sibling_lacks(route, all, name)
                 {
                     self.by_chance.insert(name.clone());
                 }
@@ -172,6 +172,11 @@ fn has_fraction(host: &Node<'_>) -> bool {
     host.items("routes").iter().any(|route| route.at("match.runtime_fraction").is_some())
 }
 
+/// Whether one of `all` routes has the same virtual host as `route`, and does not add `header`.
+fn sibling_lacks(route: &Route<'_>, all: &[&Route<'_>], header: &str) -> bool {
+    all.iter().any(|other| other.host.path() == route.host.path() && !adds(&other.node, header))
+}
+
 fn adds(level: &Node<'_>, header: &str) -> bool {
     header_changes(level, Side::Response)
         .iter()
@@ -180,24 +185,27 @@ fn adds(level: &Node<'_>, header: &str) -> bool {
 
 /// Whether the change needs the service's response, or the request as the router has changed it.
 fn depends_on_execution(route: &Route<'_>, change: &HeaderChange<'_>) -> bool {
-    // The client's route would read the request before the router has changed it.
-    let is_changed = |argument: &str| {
-        let argument = argument.to_ascii_lowercase();
-        let mut changes =
-            levels(route).into_iter().flat_map(|level| header_changes(&level, Side::Request));
-        // A name with `:` is a pseudo-header such as `:path`, which the router can rewrite.
-        argument.is_empty()
-            || argument.contains(':')
-            || argument.contains("x-envoy-original-")
-            || changes.any(|change| argument.split('?').any(|name| name == change.name))
-    };
-
     // The filter restores the service's content type after the route has run.
     change.edit == Edit::Conditional
         || change.name == "content-type"
         || commands(change.value).iter().any(|command| match command.source() {
             Source::Execution | Source::Both => true,
-            Source::Request => !command.name.starts_with("REQ") || is_changed(command.argument),
+            Source::Request => {
+                !command.name.starts_with("REQ") || router_may_change(route, command.argument)
+            }
             Source::Process | Source::FirstListener => false,
         })
+}
+
+/// Whether the router may change a header that `%REQ(argument)%` reads. The client's route would
+/// read the request before that change.
+fn router_may_change(route: &Route<'_>, argument: &str) -> bool {
+    let argument = argument.to_ascii_lowercase();
+    let mut changes =
+        levels(route).into_iter().flat_map(|level| header_changes(&level, Side::Request));
+    // A name with `:` is a pseudo-header such as `:path`, which the router can rewrite.
+    if argument.is_empty() || argument.contains(':') || argument.contains("x-envoy-original-") {
+        return true;
+    }
+    changes.any(|change| argument.split('?').any(|name| name == change.name))
 }

@@ -107,8 +107,8 @@ impl<'r, 'a> Routes<'r, 'a> {
         let mut copies = Vec::new();
         for host in &hosts {
             if is_used(host) {
-                let mut copy = self.message(Level::Host, host);
-                copy["routes"] = self.routes(&config, host, copied, blocked).into();
+                let mut copy = self.copy_level(Level::Host, host);
+                copy["routes"] = self.copy_routes(&config, host, copied, blocked).into();
                 if let Some(counters) = host.get("virtual_clusters")
                     && self.has_monitoring
                 {
@@ -120,7 +120,7 @@ impl<'r, 'a> Routes<'r, 'a> {
             }
         }
 
-        let mut copy = self.message(Level::Config, &config);
+        let mut copy = self.copy_level(Level::Config, &config);
         copy["name"] = name.into();
         copy["virtual_hosts"] = copies.into();
         // Envoy loads the internal listener before the clusters that come by discovery.
@@ -131,7 +131,7 @@ impl<'r, 'a> Routes<'r, 'a> {
     }
 
     /// The copies of one virtual host's routes.
-    fn routes(
+    fn copy_routes(
         &mut self,
         config: &Node<'_>,
         host: &Node<'_>,
@@ -145,7 +145,7 @@ impl<'r, 'a> Routes<'r, 'a> {
         for node in host.items("routes") {
             let route = Route { config: config.clone(), host: host.clone(), node };
             let mut copy = if has(copied, &route) {
-                self.route(&route.node)
+                self.copy_route(&route.node)
             } else if has(blocked, &route) {
                 json!({ "direct_response": { "status": 404 } })
             } else {
@@ -175,8 +175,8 @@ impl<'r, 'a> Routes<'r, 'a> {
     }
 
     /// The copy of one route, without its `match`.
-    fn route(&mut self, route: &Node<'_>) -> Value {
-        let mut copy = self.message(Level::Route, route);
+    fn copy_route(&mut self, route: &Node<'_>) -> Value {
+        let mut copy = self.copy_level(Level::Route, route);
         // The first listener may give the route a name later on, which must not change its copy.
         let has_given_name =
             route.text("name").is_some_and(|name| name.starts_with(GIVEN_ROUTE_NAME));
@@ -185,14 +185,14 @@ impl<'r, 'a> Routes<'r, 'a> {
         }
 
         let Some(action) = route.get("route") else { return copy };
-        copy["route"] = self.message(Level::Action, &action);
+        copy["route"] = self.copy_level(Level::Action, &action);
         if let Some(weighted) = action.get("weighted_clusters") {
             let settings =
                 weighted.fields().into_iter().map(|(name, field)| (name, field.value().clone()));
             let mut settings: Map<String, Value> = settings.collect();
             let clusters = weighted.items("clusters");
             let clusters =
-                clusters.iter().map(|cluster| self.message(Level::WeightedCluster, cluster));
+                clusters.iter().map(|cluster| self.copy_level(Level::WeightedCluster, cluster));
             settings.insert("clusters".to_owned(), clusters.collect());
             copy["route"]["weighted_clusters"] = settings.into();
         }
@@ -200,7 +200,7 @@ impl<'r, 'a> Routes<'r, 'a> {
     }
 
     /// The fields of one level that an execution needs, without the levels below.
-    fn message(&mut self, level: Level, message: &Node<'_>) -> Value {
+    fn copy_level(&mut self, level: Level, message: &Node<'_>) -> Value {
         let mut copy = Map::new();
         for (name, field) in message.fields() {
             if !matches!(level.role(&name), Role::Describes | Role::Changes) {
@@ -272,21 +272,13 @@ impl<'r, 'a> Routes<'r, 'a> {
     /// it asks instead whether the first listener has chosen this route.
     fn conditions(&mut self, route: &Route<'_>) -> Value {
         let Some(conditions) = route.node.get("match") else { return json!({}) };
-        // Whether both listeners see the same value of this header.
-        let is_same = |header: &Node<'_>| {
-            let name = header.text("name").unwrap_or_default().to_ascii_lowercase();
-            let is_key =
-                self.target.config.rules.iter().any(|rule| rule.key.headers.contains(&name));
-            name == ":method"
-                || is_forwarded(&name)
-                    && !is_key
-                    && !filters::may_change(self.target.manager, &name)
-        };
 
         let (by_path, others): (Vec<_>, Vec<_>) =
             conditions.fields().into_iter().partition(|(name, _)| BY_PATH.contains(&name.as_str()));
-        if others.iter().all(|(name, field)| name == "headers" && field.list().iter().all(is_same))
-        {
+        let are_judged_alike = others.iter().all(|(name, field)| {
+            name == "headers" && field.list().iter().all(|header| self.both_see_same(header))
+        });
+        if are_judged_alike {
             return conditions.value().clone();
         }
 
@@ -296,6 +288,16 @@ impl<'r, 'a> Routes<'r, 'a> {
             json!({ "name": self.carried.route(), "string_match": { "exact": self.name(route) } });
         copy.insert("headers".to_owned(), json!([chosen]));
         copy.into()
+    }
+
+    /// Whether both listeners see the same value of the header that this `condition` tests.
+    fn both_see_same(&self, condition: &Node<'_>) -> bool {
+        let name = condition.text("name").unwrap_or_default().to_ascii_lowercase();
+        if name == ":method" {
+            return true;
+        }
+        let is_key = self.target.config.rules.iter().any(|rule| rule.key.headers.contains(&name));
+        is_forwarded(&name) && !is_key && !filters::may_change(self.target.manager, &name)
     }
 
     /// The name of a route. One without a name gets one.

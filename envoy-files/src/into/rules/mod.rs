@@ -42,13 +42,7 @@ pub(super) fn for_manager(
     let Some(requested) = &request.rules else {
         let reason = "it has no rules of Latchkey yet. Add `--config rules.json`";
         let existing = existing.ok_or_else(|| InputError::whole(&envoy.name, reason.to_owned()))?;
-        // Some flags about orders need one particular rule, and no `--path` says which.
-        if !request.order.fit_any_rule() && existing.config()?.rules.len() > 1 {
-            return Err(InputError::whole(&envoy.name, SEVERAL_RULES.to_owned()));
-        }
-        let kept = without_removed(&existing, request)?;
-        let count = kept.json()["rules"].as_array().map_or(1, Vec::len);
-        return (0..count).try_fold(kept, |rules, index| request.order.add_to(&rules, index));
+        return updated(&existing, request);
     };
 
     let config = requested.config()?;
@@ -70,6 +64,21 @@ pub(super) fn for_manager(
     request.order.add_to(&changed(requested, &changes)?, 0)
 }
 
+/// The `existing` rules, after the request's removals and its flags about orders.
+fn updated(existing: &Document, request: &IntoRequest) -> Result<Document, InputError> {
+    // Some flags about orders need one particular rule, and no `--path` says which.
+    if !request.order.fit_any_rule() && existing.config()?.rules.len() > 1 {
+        return Err(InputError::whole(&existing.name, SEVERAL_RULES.to_owned()));
+    }
+
+    let mut rules = without_removed(existing, request)?;
+    let count = rules.json()["rules"].as_array().map_or(1, Vec::len);
+    for index in 0..count {
+        rules = request.order.add_to(&rules, index)?;
+    }
+    Ok(rules)
+}
+
 /// # Errors
 /// If none of these filters has a path or a rule that the request removes.
 pub(super) fn ensure_removable<'g>(
@@ -78,18 +87,22 @@ pub(super) fn ensure_removable<'g>(
     request: &IntoRequest,
 ) -> Result<(), InputError> {
     let configs: Vec<Config> = guards.filter_map(Guard::config).collect();
-    let rules = || configs.iter().flat_map(|config| &config.rules);
-    let has_path = |path: &&String| rules().any(|rule| !path_indexes(rule, path).is_empty());
-    let has_rule = |name: &&String| rules().any(|rule| rule.name == **name);
-
-    let missing = if let Some(path) = request.removed_paths.iter().find(|path| !has_path(path)) {
-        format!("no rule has the path `{path}`")
-    } else if let Some(name) = request.removed_rules.iter().find(|name| !has_rule(name)) {
-        format!("no rule is named `{name}`")
-    } else {
-        return Ok(());
+    let rules: Vec<&Rule> = configs.iter().flat_map(|config| &config.rules).collect();
+    let error = |missing: String| {
+        InputError::whole(&envoy.name, format!("{missing}. `latchkey check --envoy` lists them"))
     };
-    Err(InputError::whole(&envoy.name, format!("{missing}. `latchkey check --envoy` lists them")))
+
+    for path in &request.removed_paths {
+        if rules.iter().all(|rule| path_indexes(rule, path).is_empty()) {
+            return Err(error(format!("no rule has the path `{path}`")));
+        }
+    }
+    for name in &request.removed_rules {
+        if rules.iter().all(|rule| rule.name != *name) {
+            return Err(error(format!("no rule is named `{name}`")));
+        }
+    }
+    Ok(())
 }
 
 /// The indexes of the rule's paths that have this text. A prefix may have a final `*`, as `latchkey

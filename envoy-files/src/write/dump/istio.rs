@@ -157,13 +157,7 @@ pub(super) fn finish(
         scope.managers.iter().flat_map(|manager| gateway.all_routes(manager).unwrap_or_default());
     site.mesh.routes_name_rules = routes.any(|route| route.node.at(RULE).is_some());
 
-    // Only a sidecar has one cluster for the service, at the guarded port.
-    let cluster = match site.listeners.first() {
-        Some(port) if site.platform == Platform::IstioSidecar => {
-            gateway.cluster(&format!("inbound|{}||", port.name))
-        }
-        Some(_) | None => None,
-    };
+    let cluster = service_cluster(gateway, site);
     let calls_directly = config.rules.iter().any(is_direct);
     if let Some(cluster) = cluster {
         if calls_directly || (site.running.calls_directly && removes_mark(cluster)) {
@@ -178,13 +172,7 @@ pub(super) fn finish(
         }
     }
 
-    let inner_routes = scope
-        .internal_listener()
-        .and_then(|manager| gateway.all_routes(manager))
-        .unwrap_or_default();
-    let has_other_port = cluster.and_then(|cluster| cluster.text("name")).is_some_and(|name| {
-        inner_routes.iter().flat_map(|route| route.clusters()).any(|other| other != name)
-    });
+    let has_other_port = cluster.is_some_and(|cluster| listener_leads_elsewhere(scope, cluster));
     if has_other_port && !gateway.guards().is_empty() {
         return Err(question.error(
             "Latchkey guards another port of this pod, and these manifests would send its payments \
@@ -196,10 +184,12 @@ pub(super) fn finish(
     // have. Stage 1 gives the cluster a fixed address.
     let lacks_address = calls_directly
         && cluster.is_some_and(|cluster| cluster.text("type") == Some("ORIGINAL_DST"));
-    let lacks_listener = !is_in_second_stage
-        && first_execute_cluster(&config).is_some_and(|name| {
+    let lacks_listener = match first_execute_cluster(&config) {
+        Some(name) if !is_in_second_stage => {
             has_other_port || !matches!(gateway.inner(name), Inner::Managers(_))
-        });
+        }
+        Some(_) | None => false,
+    };
 
     if let Some(missing) = missing_variable(gateway, site, &config) {
         return Ok(Some(missing));
@@ -211,21 +201,36 @@ pub(super) fn finish(
     Ok(None)
 }
 
+/// The service's cluster at the guarded port. Only a sidecar has one.
+fn service_cluster<'g, 'a>(gateway: &'g Gateway<'a>, site: &Site) -> Option<&'g Node<'a>> {
+    if site.platform != Platform::IstioSidecar {
+        return None;
+    }
+    let port = &site.listeners.first()?.name;
+    gateway.cluster(&format!("inbound|{port}||"))
+}
+
+/// Whether the existing internal listener has a route to another cluster than `service`.
+fn listener_leads_elsewhere(scope: &Scope<'_>, service: &Node<'_>) -> bool {
+    let Some(name) = service.text("name") else { return false };
+    let Some(manager) = scope.internal_listener() else { return false };
+    let routes = scope.gateway.all_routes(manager).unwrap_or_default();
+    routes.iter().flat_map(|route| route.clusters()).any(|other| other != name)
+}
+
 /// The first variable with a secret or the token that the pod lacks. Envoy would reject the filter
 /// in such a pod.
 fn missing_variable(gateway: &Gateway<'_>, site: &Site, config: &Config) -> Option<MissingPart> {
     let listed = gateway.node_metadata(VARIABLES).and_then(|list| list.value().as_str());
-    // Pods that were prepared by 0.5.0 have no list, but a filter that reads the variables.
-    let has = |name: &&str| {
-        listed.map_or(site.running.variables.contains(*name), |all| {
-            all.split(',').any(|variable| variable == *name)
-        })
+    let pod_has = |name: &str| match listed {
+        Some(all) => all.split(',').any(|variable| variable == name),
+        // Pods that were prepared by 0.5.0 have no list, but a filter that reads the variables.
+        None => site.running.variables.contains(name),
     };
 
     let secrets = config.secrets.iter().map(|secret| secret.env.as_str());
-    let name = secrets
-        .chain([config.state.token_env.as_deref().unwrap_or(TOKEN)])
-        .find(|name| !has(name))?;
+    let token = config.state.token_env.as_deref().unwrap_or(TOKEN);
+    let name = secrets.chain([token]).find(|name| !pod_has(name))?;
     let what = format!("ISTIO_META_{VARIABLES} in this pod does not list the variable {name}");
     Some(MissingPart { what, needs_new_pod: true })
 }
@@ -237,19 +242,23 @@ fn missing_variable(gateway: &Gateway<'_>, site: &Site, config: &Config) -> Opti
 /// listener. A draining listener keeps its old filters, so it must not get the new rules. It keeps
 /// the old rules if the new filter has another name.
 fn filter_name(scope: &Scope<'_>, site: &Site, config: &Config) -> &'static str {
-    const NAMES: [&str; 2] = ["latchkey", "latchkey-2"];
-    let Some(manager) = scope.managers.first() else { return NAMES[0] };
-    let Some(current) =
-        NAMES.iter().position(|name| manager.filters.iter().any(|filter| filter.name() == *name))
-    else {
-        return NAMES[0];
+    const USUAL: &str = "latchkey";
+    const ALTERNATE: &str = "latchkey-2";
+
+    let Some(manager) = scope.managers.first() else { return USUAL };
+    let has_filter = |name: &str| manager.filters.iter().any(|filter| filter.name() == name);
+    let (current, other) = if has_filter(USUAL) {
+        (USUAL, ALTERNATE)
+    } else if has_filter(ALTERNATE) {
+        (ALTERNATE, USUAL)
+    } else {
+        return USUAL;
     };
 
     let needs_carriers =
         first_execute_cluster(config).is_some() && site.platform != Platform::IstioSidecar;
-    let changes = needs_carriers != manager.filters.iter().any(|filter| filter.is_carrier());
-    // Switch to the other name if the two filters are added or removed.
-    NAMES[(current + usize::from(changes)) % NAMES.len()]
+    let has_carriers = manager.filters.iter().any(|filter| filter.is_carrier());
+    if needs_carriers == has_carriers { current } else { other }
 }
 
 /// A patch can only replace all HTTP options of the service's cluster, so it repeats those that the

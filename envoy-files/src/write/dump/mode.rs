@@ -34,6 +34,16 @@ pub(super) struct Way {
     pub(super) notes: Vec<String>,
 }
 
+/// How a [`Way`] prefers to call the service.
+#[derive(Clone, Copy)]
+enum Calls {
+    ThroughListener,
+    /// Directly, for each rule that can. `why` ends the note for the user.
+    Direct {
+        why: &'static str,
+    },
+}
+
 /// The way to try first, and the one to try if that is not safe.
 pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running) -> [Way; 2] {
     let rules = &question.config.rules;
@@ -46,37 +56,45 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
         retries.push(Retries::at_stake(scope.gateway, &routes, rule, &written["rules"][index]));
     }
 
-    // `why_direct` is only printed for a way with direct calls.
-    let way = |wants_direct: bool, why_direct: &str| {
-        let choose = |(rule, retries): (&Rule, &Retries<'_>)| Choice {
+    let with = |calls| way(question, scope, &retries, calls);
+    if running.calls_directly {
+        [with(Calls::Direct { why: "the running filter does so" }), with(Calls::ThroughListener)]
+    } else {
+        let why = "an internal listener does not fit these routes";
+        [with(Calls::ThroughListener), with(Calls::Direct { why })]
+    }
+}
+
+/// The way with these `calls`. `retries` has one entry for each rule.
+fn way(question: &Question<'_>, scope: &Scope<'_>, retries: &[Retries<'_>], calls: Calls) -> Way {
+    let rules = &question.config.rules;
+    let wants_direct = matches!(calls, Calls::Direct { .. });
+    let mut choices = Vec::new();
+    for (rule, retries) in rules.iter().zip(retries) {
+        choices.push(Choice {
             keeps_retries: matches!(retries, Retries::Unsent),
             is_direct: wants_direct && can_call_directly(question.platform, scope, rule),
             timeout_ms: longer_timeout_ms(scope, rule),
             jwt_payload: jwt_payload(scope, rule),
-        };
-        let choices: Vec<Choice> = rules.iter().zip(&retries).map(choose).collect();
-        let chosen = rules.iter().zip(&choices).filter(|(rule, _)| rule.has_default_execute);
-        // Whether any of these rules is direct. `None` if all rules have chosen for themselves.
-        let has_direct = chosen.map(|(_, choice)| choice.is_direct).max();
-        let note = has_direct.map(|is_direct| {
-            if is_direct {
-                format!("payments execute directly, because {why_direct}")
-            } else {
-                THROUGH_LISTENER.to_owned()
-            }
         });
-        let retry_notes =
-            rules.iter().zip(&retries).filter_map(|(rule, retries)| retries.choice_for(rule));
-        Way { choices, notes: note.into_iter().chain(retry_notes).collect() }
-    };
-
-    let direct = |why: &str| way(true, why);
-    let through_listener = || way(false, "");
-    if running.calls_directly {
-        [direct("the running filter does so"), through_listener()]
-    } else {
-        [through_listener(), direct("an internal listener does not fit these routes")]
     }
+
+    let mut notes = Vec::new();
+    let have_chosen_direct = rules
+        .iter()
+        .zip(&choices)
+        .any(|(rule, choice)| rule.has_default_execute && choice.is_direct);
+    if let Calls::Direct { why } = calls
+        && have_chosen_direct
+    {
+        notes.push(format!("payments execute directly, because {why}"));
+    } else if rules.iter().any(|rule| rule.has_default_execute) {
+        notes.push(THROUGH_LISTENER.to_owned());
+    }
+    for (rule, retries) in rules.iter().zip(retries) {
+        notes.extend(retries.choice_for(rule));
+    }
+    Way { choices, notes }
 }
 
 fn can_call_directly(platform: Platform, scope: &Scope<'_>, rule: &Rule) -> bool {
@@ -96,16 +114,16 @@ fn can_call_directly(platform: Platform, scope: &Scope<'_>, rule: &Rule) -> bool
 /// The first setting of Envoy Gateway that a direct call would miss.
 fn missed_setting<'a>(scope: &Scope<'a>, rule: &Rule) -> Option<Node<'a>> {
     let routes = possible_routes(scope, rule);
-    let of_managers = || {
-        scope
-            .managers
-            .iter()
-            .find_map(|manager| MANAGER.iter().find_map(|name| manager.node.get(name)))
-    };
+    if let Some(setting) = routes.iter().find_map(first_effect) {
+        return Some(setting);
+    }
+    for manager in &scope.managers {
+        if let Some(setting) = MANAGER.iter().find_map(|name| manager.node.get(name)) {
+            return Some(setting);
+        }
+    }
     let clusters = routes.iter().flat_map(Route::clusters);
-    let of_clusters =
-        || clusters.filter_map(|name| scope.gateway.cluster(name)).find_map(own_options);
-    routes.iter().find_map(first_effect).or_else(of_managers).or_else(of_clusters)
+    clusters.filter_map(|name| scope.gateway.cluster(name)).find_map(own_options)
 }
 
 /// The routes with the filter that the rule's requests can take, also in another spelling, or with

@@ -13,7 +13,7 @@ use crate::read::{Manager, Route, Traffic};
 use crate::write::site::Site;
 
 /// The name of the route configuration that this manager gets from the control plane.
-fn name(manager: &Manager<'_>) -> Option<String> {
+fn routes_name(manager: &Manager<'_>) -> Option<String> {
     manager.node.text("rds.route_config_name").map(str::to_owned)
 }
 
@@ -21,7 +21,7 @@ fn name(manager: &Manager<'_>) -> Option<String> {
 /// that listener, but the filter that still runs does.
 pub(super) fn keep(scope: &Scope<'_>, site: &mut Site) {
     let Some(listener) = scope.internal_listener() else { return };
-    site.xds_routes = name(listener).unwrap_or_default();
+    site.xds_routes = routes_name(listener).unwrap_or_default();
     site.routes_ignore_certificates =
         listener.node.value().to_string().contains("local routes_ignore_certificates = true");
 }
@@ -35,30 +35,9 @@ pub(super) fn choose(
     scope: &Scope<'_>,
     site: &mut Site,
 ) -> Result<(), InputError> {
-    let all: Vec<_> =
-        scope.managers.iter().map(|manager| hosts(question, scope, manager)).collect();
-    // The shared routes must have each virtual host of a listener's own. If the filter runs on all
-    // routes, they must have no others: the filter then also sees requests for which their listener
-    // has no route, and the shared routes must not deliver those.
-    let serves = |shared: &[Value], own: &[Value]| {
-        own.iter().all(|host| shared.contains(host))
-            && (scope.enabled.is_some() || shared.len() == own.len())
-    };
-
-    let fitting = scope
-        .managers
-        .iter()
-        .zip(&all)
-        .filter(|(_, shared)| all.iter().all(|own| serves(shared, own)));
-    let current = scope.internal_listener().and_then(name);
-    // `false` sorts first: prefer TLS, and then the routes that are in use already. A listener for
-    // plain HTTP is more likely to be removed, or to redirect one day.
-    let best = fitting.min_by_key(|(manager, _)| {
-        (manager.chain.get("transport_socket").is_none(), name(manager) != current)
-    });
-    let Some(routes) = best.and_then(|(manager, _)| name(manager)) else {
+    let Some(routes) = best_manager(question, scope).and_then(routes_name) else {
         let names: BTreeSet<_> =
-            scope.managers.iter().filter_map(|manager| name(manager)).collect();
+            scope.managers.iter().filter_map(|manager| routes_name(manager)).collect();
         return Err(question.error(format!(
             "guarded requests take different routes in {}, and the internal listener can use only \
              one of these. Give the rules `\"execute\": {{ \"mode\": \"attached\" }}`",
@@ -69,15 +48,44 @@ pub(super) fn choose(
     site.xds_routes = routes;
     // The internal listener cannot see a client's certificate. It may still let such clients pass,
     // because `preview` refuses the manifests if a guarded route reads the certificate.
-    let asks_for_certificates = |manager: &&Manager<'_>| {
-        let socket = manager.chain.get("transport_socket").map(|socket| socket.value().to_string());
-        socket.is_some_and(|text| {
-            // Without its first letter, the second word fits camel case with `v` or `V`.
-            text.contains("validation_context") || text.contains("alidationContext")
-        })
-    };
-    site.routes_ignore_certificates = scope.managers.iter().any(asks_for_certificates);
+    site.routes_ignore_certificates =
+        scope.managers.iter().any(|manager| asks_for_certificates(manager));
     Ok(())
+}
+
+/// The manager whose routes can serve the guarded requests of all managers.
+fn best_manager<'a>(question: &Question<'_>, scope: &Scope<'a>) -> Option<&'a Manager<'a>> {
+    let all: Vec<_> =
+        scope.managers.iter().map(|manager| hosts(question, scope, manager)).collect();
+    let mut fitting = Vec::new();
+    for (manager, shared) in scope.managers.iter().zip(&all) {
+        if all.iter().all(|own| can_serve(scope, shared, own)) {
+            fitting.push(*manager);
+        }
+    }
+
+    let current = scope.internal_listener().and_then(routes_name);
+    // `false` sorts first: prefer TLS, and then the routes that are in use already. A listener for
+    // plain HTTP is more likely to be removed, or to redirect one day.
+    fitting.into_iter().min_by_key(|manager| {
+        let is_plain = manager.chain.get("transport_socket").is_none();
+        (is_plain, routes_name(manager) != current)
+    })
+}
+
+/// Whether the `shared` virtual hosts can stand in for a listener's `own`.
+fn can_serve(scope: &Scope<'_>, shared: &[Value], own: &[Value]) -> bool {
+    // A filter that runs on all routes also sees requests for which their listener has no route.
+    // The shared routes must not deliver those.
+    let may_have_more = scope.enabled.is_some();
+    own.iter().all(|host| shared.contains(host)) && (may_have_more || shared.len() == own.len())
+}
+
+fn asks_for_certificates(manager: &Manager<'_>) -> bool {
+    let Some(socket) = manager.chain.get("transport_socket") else { return false };
+    let text = socket.value().to_string();
+    // Without its first letter, the second word fits camel case with `v` or `V`.
+    text.contains("validation_context") || text.contains("alidationContext")
 }
 
 /// For each virtual host with the filter, a value that sums up what its routes do with guarded
