@@ -13,6 +13,9 @@ use crate::rules::execute_cluster;
 
 const EXTENSION: &str = "InternalListener";
 
+/// The path of a finding that concerns no field.
+const WHOLE_DOCUMENT: &str = "";
+
 /// The solution if something is not in this document.
 const ELSEWHERE: &str = "check a document that contains it";
 
@@ -46,49 +49,40 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
             check_extension(case, found);
         }
 
-        // An arm that can judge ends in `continue`. The others yield the field path to report at
-        // ("" for the whole document), and the missing thing, which another document may have.
-        let (path, part) = match &inner {
+        let not_judged = |path: &str, missing: &str, found: &mut Findings| {
+            let what = format!("{missing} of the rule `{}` is not in this document", rule.name);
+            found.add(Lint::NotJudged, gateway.place(path, None), what, ELSEWHERE);
+        };
+        match &inner {
             Inner::Managers(managers) => {
                 for manager in managers {
                     check_routes_known(case, manager, found);
                 }
-                continue;
             }
             Inner::NoCluster if is_complete => {
-                report_missing_cluster(
-                    case,
-                    &format!("execute.cluster of `{}`", rule.name),
-                    name,
-                    found,
-                );
-                continue;
+                let field = format!("execute.cluster of `{}`", rule.name);
+                report_missing_cluster(case, &field, name, found);
             }
-            Inner::NoCluster => ("", format!("the cluster `{name}`")),
+            Inner::NoCluster => not_judged(WHOLE_DOCUMENT, &format!("the cluster `{name}`"), found),
             Inner::Elsewhere(cluster) if cluster.get("load_assignment").is_some() => {
                 let what = format!("the rule `{}` executes through `{name}`", rule.name);
                 let instead = "a cluster with an envoy_internal_address as its endpoint";
                 let place = gateway.place(cluster.path(), None);
                 found.add(Lint::ClusterNotInternal, place, what, instead);
-                continue;
             }
             Inner::Elsewhere(cluster) => {
-                (cluster.path(), format!("the endpoint of the cluster `{name}`"))
+                not_judged(cluster.path(), &format!("the endpoint of the cluster `{name}`"), found);
             }
             Inner::NoListener(cluster, listener) if is_complete => {
                 let what = format!("the listener `{listener}` does not exist");
                 let instead = format!("a listener `{listener}` with `internal_listener: {{}}`");
                 let place = gateway.place(cluster.path(), None);
                 found.add(Lint::InternalListenerMissing, place, what, instead);
-                continue;
             }
             Inner::NoListener(cluster, listener) => {
-                (cluster.path(), format!("the listener `{listener}`"))
+                not_judged(cluster.path(), &format!("the listener `{listener}`"), found);
             }
-        };
-
-        let what = format!("{part} of the rule `{}` is not in this document", rule.name);
-        found.add(Lint::NotJudged, gateway.place(path, None), what, ELSEWHERE);
+        }
     }
 }
 

@@ -22,12 +22,10 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             found.add(Lint::AllRejected, case.place(node.path()), what, instead);
         };
 
-        // `Some` only if every route has such a condition.
-        let for_grpc: Option<Vec<_>> = routes.iter().map(grpc_condition).collect();
-        if let Some(condition) = for_grpc.iter().flatten().next() {
+        if let Some(condition) = first_if_all(routes.iter().map(grpc_condition)) {
             let instead =
                 "a route that takes gRPC-Web, Connect or JSON. Latchkey cannot guard native gRPC";
-            add(condition, "the rule's routes only take native gRPC", instead);
+            add(&condition, "the rule's routes only take native gRPC", instead);
         }
 
         let runs = |filter: &&Filter<'_>| match routes.as_slice() {
@@ -78,15 +76,24 @@ fn mutations<'a>(
     let mut all: Vec<_> =
         early.flat_map(|extension| extension.items("typed_config.mutations")).collect();
     for filter in filters.filter(|filter| filter.mutates_headers()) {
-        // The routes' own mutations count only if every route has them, and all are the same.
-        let own =
-            routes.iter().map(|route| route.per_filter(filter.name())).collect::<Option<Vec<_>>>();
-        let shared =
-            own.filter(|all| all.windows(2).all(|pair| pair[0].value() == pair[1].value()));
-        let configs = filter.config().into_iter().chain(shared.into_iter().flatten().take(1));
+        let configs = filter.config().into_iter().chain(common_config(filter, routes));
         all.extend(configs.flat_map(|config| config.items("mutations.request_mutations")));
     }
     all
+}
+
+/// The routes' own configuration of the filter, if every route has one and all are the same.
+fn common_config<'a>(filter: &Filter<'_>, routes: &[Route<'a>]) -> Option<Node<'a>> {
+    let configs: Vec<Node<'a>> =
+        routes.iter().map(|route| route.per_filter(filter.name())).collect::<Option<_>>()?;
+    let first = configs.first()?;
+    configs.iter().all(|config| config.value() == first.value()).then(|| first.clone())
+}
+
+/// The first of the `settings`, unless one of them is missing.
+fn first_if_all<'a>(settings: impl Iterator<Item = Option<Node<'a>>>) -> Option<Node<'a>> {
+    let all: Vec<Node<'a>> = settings.collect::<Option<_>>()?;
+    all.into_iter().next()
 }
 
 /// The last mutation that sets or removes `header`.
@@ -115,18 +122,20 @@ fn key_removal<'a>(case: &Case<'a>, rule: &Rule, mutations: &[Node<'a>]) -> Opti
         return None;
     }
 
-    let manager = &case.guard.manager.node;
-    let removal = |header: &String| {
-        if let Some(last) = last_for(mutations, header) {
-            return last.get("remove");
-        }
+    // Requests are rejected only if all of the key's headers are removed.
+    first_if_all(key.headers.iter().map(|header| removal_of(case, header, mutations)))
+}
 
-        let underscores = "common_http_protocol_options.headers_with_underscores_action";
-        let drops = header.contains('_')
-            && manager.text(underscores).is_some_and(|action| action != "ALLOW");
-        let setting = manager.at(underscores)?;
-        drops.then_some(setting)
-    };
-    // Requests are rejected only if all of the key's headers are removed. Name the first removal.
-    key.headers.iter().map(removal).collect::<Option<Vec<_>>>()?.into_iter().next()
+/// The mutation or setting that removes `header` before Latchkey.
+fn removal_of<'a>(case: &Case<'a>, header: &str, mutations: &[Node<'a>]) -> Option<Node<'a>> {
+    if let Some(last) = last_for(mutations, header) {
+        return last.get("remove");
+    }
+
+    let manager = &case.guard.manager.node;
+    let underscores = "common_http_protocol_options.headers_with_underscores_action";
+    let drops =
+        header.contains('_') && manager.text(underscores).is_some_and(|action| action != "ALLOW");
+    let setting = manager.at(underscores)?;
+    drops.then_some(setting)
 }

@@ -116,10 +116,14 @@ fn check_gateways(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
              for one client",
             rule.name
         );
-        found.add(Lint::ClientsCollide, place, what, instead);
-    } else if let Some(caller) =
-        allowed.map_or(Some("any workload"), |all| all.into_iter().find(may_be_gateway))
-    {
+        return found.add(Lint::ClientsCollide, place, what, instead);
+    }
+
+    let suspect = match allowed {
+        Some(principals) => principals.into_iter().find(may_be_gateway),
+        None => Some("any workload"),
+    };
+    if let Some(caller) = suspect {
         let what = format!(
             "{caller} may call this pod, and the rule `{}` knows only the workload",
             rule.name

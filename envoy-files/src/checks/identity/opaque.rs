@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::node::Node;
 
-/// Lua code that reaches headers without spelling their names, or that loads other code.
-const LUA_INDIRECT: [&str; 5] = ["pairs(", "require", "dofile", "load(", "loadstring"];
+/// Lua code that loads other code.
+const LUA_LOADERS: [&str; 4] = ["require", "dofile", "load(", "loadstring"];
 
 /// The methods of Lua's headers that take a name.
 const LUA_BY_NAME: [&str; 4] = [":get(", ":getAtIndex(", ":add(", ":replace("];
@@ -31,20 +31,11 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
             !scripts.into_iter().filter(acts).any(|code| is_named || is_indirect(code))
         }
         "ExtAuthz" => {
-            let lists = ["allowed_upstream_headers", "allowed_upstream_headers_to_append"];
-            let returns = |list: &&str| {
-                lists_header(config, &format!("http_service.authorization_response.{list}"), header)
-            };
-            let has_own_service = own.is_some_and(|per_route| {
-                per_route
-                    .at("check_settings.http_service")
-                    .or(per_route.at("check_settings.grpc_service"))
-                    .is_some()
-            });
-            !(is_named
-                || has_own_service
-                || sends_to_service(config, header)
-                || lists.iter().any(returns))
+            let has_own_service = own.is_some_and(replaces_service);
+            !is_named
+                && !has_own_service
+                && !sends_to_service(config, header)
+                && !takes_from_service(config, header)
         }
         // Without any mutations in sight, a route that is not in this file may have some.
         "HeaderMutation" => !is_named && (own.is_some() || config.get("mutations").is_some()),
@@ -75,6 +66,21 @@ fn sends_to_service(config: &Node<'_>, header: &str) -> bool {
         || lists.iter().any(|list| lists_header(config, list, header))
 }
 
+/// Whether `ext_authz` may copy the header from its HTTP service's response into the request.
+fn takes_from_service(config: &Node<'_>, header: &str) -> bool {
+    let lists = ["allowed_upstream_headers", "allowed_upstream_headers_to_append"];
+    lists.iter().any(|list| {
+        lists_header(config, &format!("http_service.authorization_response.{list}"), header)
+    })
+}
+
+fn replaces_service(per_route: &Node<'_>) -> bool {
+    per_route
+        .at("check_settings.http_service")
+        .or(per_route.at("check_settings.grpc_service"))
+        .is_some()
+}
+
 /// Whether one of the patterns in this field may match the header.
 fn lists_header(config: &Node<'_>, list: &str, header: &str) -> bool {
     config.items(&format!("{list}.patterns")).iter().any(|pattern| may_select(pattern, header))
@@ -86,11 +92,17 @@ pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
     let text = |field: &str| pattern.text(field).map(str::to_ascii_lowercase);
     let regex = pattern.text("safe_regex.regex");
     let regex = regex.and_then(|pattern| Regex::new(&format!("^(?i:{pattern})$")).ok());
-    (text("exact").map(|exact| exact == header))
-        .or_else(|| text("prefix").map(|prefix| header.starts_with(&prefix)))
-        .or_else(|| text("suffix").map(|suffix| header.ends_with(&suffix)))
-        .or_else(|| text("contains").map(|infix| header.contains(&infix)))
-        .unwrap_or_else(|| regex.is_none_or(|compiled| compiled.is_match(header)))
+    if let Some(exact) = text("exact") {
+        exact == header
+    } else if let Some(prefix) = text("prefix") {
+        header.starts_with(&prefix)
+    } else if let Some(suffix) = text("suffix") {
+        header.ends_with(&suffix)
+    } else if let Some(infix) = text("contains") {
+        header.contains(&infix)
+    } else {
+        regex.is_none_or(|compiled| compiled.is_match(header))
+    }
 }
 
 /// The code of a Lua filter. `None` if some of it is not in the file.
@@ -109,9 +121,8 @@ fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>
     (!scripts.is_empty()).then_some(scripts)
 }
 
-/// Looks for all of [`LUA_INDIRECT`] except `pairs(`, which only iterates.
 fn loads_code(code: &str) -> bool {
-    LUA_INDIRECT[1..].iter().any(|marker| code.contains(marker))
+    LUA_LOADERS.iter().any(|marker| code.contains(marker))
 }
 
 /// Whether a script may use a header whose name it computes.
@@ -122,7 +133,9 @@ fn is_indirect(code: &str) -> bool {
         let rest = arguments.strip_prefix('"').and_then(|literal| literal.split_once('"'));
         rest.is_some_and(|(_, rest)| rest.starts_with([',', ')']))
     };
-    LUA_INDIRECT.iter().any(|marker| code.contains(marker))
+    let iterates = code.contains("pairs(");
+    iterates
+        || loads_code(&code)
         || LUA_BY_NAME.iter().any(|call| !code.split(call).skip(1).all(starts_with_literal))
 }
 

@@ -91,16 +91,14 @@ fn open_routes<'a>(
             route.runs(filter) && proof(filter, own.as_ref(), header, rule) != Proof::None
         };
 
-        // Keep a route if it serves the rule's hosts, names no rule itself, can match another
-        // spelling, is no usual route, and has no filter that protects the header.
-        has_host
-            && route.node.text(RULE).is_none()
-            && (exact_matcher.is_none() || is_fallback(route, rule))
-            && usual.iter().all(|usual_route| usual_route.node.path() != route.node.path())
-            && !filters
-                .iter()
-                .filter(|filter| filter.is_from_user() && !filter.is_router())
-                .any(protects)
+        if !has_host || route.node.text(RULE).is_some() {
+            return false;
+        }
+        let takes_other_spellings = exact_matcher.is_none() || is_fallback(route, rule);
+        let is_usual = usual.iter().any(|usual_route| usual_route.node.path() == route.node.path());
+        let mut of_user =
+            filters.iter().filter(|filter| filter.is_from_user() && !filter.is_router());
+        takes_other_spellings && !is_usual && !of_user.any(protects)
     });
     routes
 }

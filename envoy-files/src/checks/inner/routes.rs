@@ -143,8 +143,8 @@ fn copy_of<'a>(
     }
 
     let example = example(rule, route);
-    // `false`: choose routes by the example's path, and not by the rule's name in their metadata.
-    let candidates = case.gateway.routes(inner, Traffic::beyond(&example, false));
+    let is_chosen_by_name = false;
+    let candidates = case.gateway.routes(inner, Traffic::beyond(&example, is_chosen_by_name));
     let conditions = |route: &Route<'a>| route.node.get("match").map(|matches| matches.value());
     let takes_all = |candidate: &&Route<'a>| {
         overlap(&candidate.node, &example, example.matches.paths.first()) == Overlap::All
@@ -166,26 +166,34 @@ fn example(rule: &Rule, route: &Route<'_>) -> Rule {
 
     let mut paths = rule.matches.paths.iter();
     let of_rule = paths.find(|path| overlap(&route.node, rule, Some(path)) != Overlap::None);
+    let path = match (of_rule, path_of(route, rule)) {
+        (None, of_route) => of_route,
+        (Some(of_rule), Some(of_route)) if is_within(&of_route, of_rule) => Some(of_route),
+        (Some(of_rule), _) => Some(of_rule.clone()),
+    };
+    example.matches.paths = path.into_iter().collect();
+    example
+}
+
+/// The route's prefix or exact path, as `rule` would store it.
+fn path_of(route: &Route<'_>, rule: &Rule) -> Option<PathMatch> {
     let text = |field: &str| {
         let text = route.node.text(&format!("match.{field}"))?;
         Some(if rule.matches.ignore_case { text.to_ascii_lowercase() } else { text.to_owned() })
     };
-    let of_route = text("prefix")
-        .or_else(|| Some(text("path_separated_prefix")? + "/"))
-        .map(PathMatch::Prefix)
-        .or_else(|| text("path").map(PathMatch::Exact));
+    if let Some(prefix) = text("prefix") {
+        return Some(PathMatch::Prefix(prefix));
+    }
+    if let Some(parent) = text("path_separated_prefix") {
+        return Some(PathMatch::Prefix(parent + "/"));
+    }
+    text("path").map(PathMatch::Exact)
+}
 
-    // Use the route's path only if the rule has none here, or if it lies within the rule's prefix.
-    let is_narrower = |own: &PathMatch| match (of_rule, own) {
-        (Some(PathMatch::Prefix(rule)), PathMatch::Prefix(own) | PathMatch::Exact(own)) => {
-            own.starts_with(rule)
-        }
-        (Some(_), _) => false,
-        (None, _) => true,
-    };
-    example.matches.paths =
-        of_route.filter(is_narrower).or_else(|| of_rule.cloned()).into_iter().collect();
-    example
+/// Whether `outer` is a prefix with which `inner` begins.
+fn is_within(inner: &PathMatch, outer: &PathMatch) -> bool {
+    let PathMatch::Prefix(prefix) = outer else { return false };
+    matches!(inner, PathMatch::Prefix(path) | PathMatch::Exact(path) if path.starts_with(prefix))
 }
 
 fn compare_requests(

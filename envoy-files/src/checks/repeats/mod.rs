@@ -70,9 +70,10 @@ fn check_route(
     // ignores it, and only ends with `NO_PER_TRY_TIMEOUT`, which turns the per-try timeout off.
     if !router_gets(SENT_ONCE, execute, manager, route) {
         check_retries_and_hedges(route, &place, found);
-        each_cluster(case, route, |options, place| {
-            check_retries(options.get("retry_policy"), place, found);
-        });
+        let cluster_place = |path: &str| case.gateway.place(path, None);
+        for options in cluster_options(case, route) {
+            check_retries(options.get("retry_policy"), &cluster_place, found);
+        }
     } else if !router_gets(NO_PER_TRY_TIMEOUT, execute, manager, route) {
         check_unlimited_hedges(case, route, &place, found);
     }
@@ -91,16 +92,16 @@ pub(super) fn check_observed(case: &Case<'_>, found: &mut Findings) {
         };
 
         for route in case.routes(rule).iter().filter(|route| route.forwards()) {
-            let mut retries = |policy: Option<Node<'_>>, place: PlaceOf<'_>| {
-                if let Some(policy) = policy.filter(repeats_sent_requests) {
-                    add(
-                        place(policy.path()),
-                        &format!("retry_on: {}", conditions(&policy).join(",")),
-                    );
+            let describe =
+                |policy: &Node<'_>| format!("retry_on: {}", conditions(policy).join(","));
+            if let Some(policy) = route.inherited("retry_policy").filter(repeats_sent_requests) {
+                add(case.place(policy.path()), &describe(&policy));
+            }
+            for options in cluster_options(case, route) {
+                if let Some(policy) = options.get("retry_policy").filter(repeats_sent_requests) {
+                    add(case.gateway.place(policy.path(), None), &describe(&policy));
                 }
-            };
-            retries(route.inherited("retry_policy"), &|path| case.place(path));
-            each_cluster(case, route, |options, place| retries(options.get("retry_policy"), place));
+            }
 
             let hedging = route.inherited("hedge_policy");
             if let Some(policy) =
@@ -160,9 +161,9 @@ fn check_unlimited_hedges(
     };
 
     let mut may_exclude = limits_retries_by_header(route.inherited("retry_policy"));
-    each_cluster(case, route, |options, _| {
+    for options in cluster_options(case, route) {
         may_exclude |= limits_retries_by_header(options.get("retry_policy"));
-    });
+    }
     if may_exclude {
         let what = "Envoy hedges guarded requests that `retriable_request_headers` exclude";
         found.add(Lint::RouteHedges, place(hedging.path()), what, SEPARATE_ROUTE_ADVICE);
@@ -170,20 +171,17 @@ fn check_unlimited_hedges(
 }
 
 fn check_cluster_mirrors(case: &Case<'_>, route: &Route<'_>, found: &mut Findings) {
-    each_cluster(case, route, |options, place| {
-        check_mirrors(options.get("request_mirror_policies"), place, found);
-    });
+    let place = |path: &str| case.gateway.place(path, None);
+    for options in cluster_options(case, route) {
+        check_mirrors(options.get("request_mirror_policies"), &place, found);
+    }
 }
 
-/// Visits the HTTP options of the route's clusters. Since Envoy 1.37, they can have retry and
-/// mirror policies too.
-fn each_cluster(case: &Case<'_>, route: &Route<'_>, mut visit: impl FnMut(&Node<'_>, PlaceOf<'_>)) {
-    let place = |path: &str| case.gateway.place(path, None);
-    for cluster in route.clusters().iter().filter_map(|name| case.gateway.cluster(name)) {
-        if let Some(options) = http_options(cluster) {
-            visit(&options, &place);
-        }
-    }
+/// The HTTP options of the route's clusters. Since Envoy 1.37, they can have retry and mirror
+/// policies too.
+fn cluster_options<'a>(case: &Case<'a>, route: &Route<'_>) -> Vec<Node<'a>> {
+    let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
+    clusters.filter_map(http_options).collect()
 }
 
 fn check_retries(policy: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
