@@ -154,7 +154,7 @@ async fn rejections_of_last_minute(admin: &Admin) -> Result<Rejections, StoreErr
 pub(crate) async fn raise(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(RaiseBudget { rule, per_s, minutes, reason }, _room): Body<RaiseBudget>,
+    Body(RaiseBudget { rule, per_s, minutes, reason }, _memory_permit): Body<RaiseBudget>,
 ) -> ApiResult<Json<BudgetRaise>> {
     let invalid = |why: String| Err(ApiError::unprocessable(why));
     if per_s > PER_S_MAX {

@@ -43,7 +43,7 @@ pub(crate) async fn show_store(
 pub(crate) async fn acknowledge_loss(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(Acknowledge { until_us, reason }, _room): Body<Acknowledge>,
+    Body(Acknowledge { until_us, reason }, _memory_permit): Body<Acknowledge>,
 ) -> ApiResult<Json<StoreStatus>> {
     // A loss concerns all namespaces, so the operator must have all.
     actor.check_everywhere()?;

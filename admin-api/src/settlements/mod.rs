@@ -10,8 +10,6 @@
 //! makes such decisions from selected keys instead. Keys change only through `keys::operations`.
 //!
 //! A settlement stores its lines in batches (`Part`), and a line that changes a key has a *step*.
-//! In the handlers, `_room` is the request body's share of the server's memory, held until the
-//! handler ends.
 
 use std::sync::Arc;
 
@@ -137,7 +135,7 @@ async fn planned<T: Send + 'static>(
 async fn show_preview(
     State(admin): State<Arc<Admin>>,
     uploader: Uploader,
-    Body(request, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
+    Body(request, _memory_permit): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
 ) -> ApiResult<impl IntoResponse> {
     let PreviewSettlement { file, choices, with_csv } = request;
     // Texts and numbers, which serialise.
@@ -159,7 +157,7 @@ async fn show_preview(
 async fn start(
     State(admin): State<Arc<Admin>>,
     uploader: Uploader,
-    Body(start, _room): Body<StartSettlement, REQUEST_BYTES_MAX>,
+    Body(start, _memory_permit): Body<StartSettlement, REQUEST_BYTES_MAX>,
 ) -> ApiResult<Json<Settlement>> {
     let StartSettlement { name, file, choices, seen, reason } = start;
     let actor = uploader.actor.clone();
@@ -195,7 +193,7 @@ async fn start(
 async fn start_selection(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(start, _room): Body<StartSelection, REQUEST_BYTES_MAX>,
+    Body(start, _memory_permit): Body<StartSelection, REQUEST_BYTES_MAX>,
 ) -> ApiResult<Json<Settlement>> {
     let StartSelection { keys, reason, change } = start;
     let reason = audit::reason(&reason)?;

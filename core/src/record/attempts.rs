@@ -178,8 +178,8 @@ impl Attempt {
     /// send the retry if it finds the call.
     ///
     /// False if an operator has accepted that risk, by declaring that an attempt which may still
-    /// run had no effect. That exception lasts only until [`Self::may_run_until`]. After that, the
-    /// attempt no longer counts as running, so there is no such risk left to accept.
+    /// run had no effect. That exception lasts only until [`Self::may_run_until`]. After that, only
+    /// the state of the call decides.
     #[must_use]
     pub fn may_be_open(&self, now: StoreTime) -> bool {
         let is_accepted = self.cleared_by == Some(ClearedBy::Operator)

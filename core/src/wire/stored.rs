@@ -25,7 +25,7 @@ const ORDER_FORMAT: u8 = 2;
 const NEWER_FORMAT: u8 = 3;
 
 /// The first byte of a session that can block requests in a way that its state does not show: by a
-/// cooldown after a possible payment, or by the lock of an earlier request that got no response. A
+/// cooldown after a possible payment, or by the lock of an earlier request that may still run. A
 /// 0.6.0 server refuses this format, instead of dropping these.
 const COOLDOWN_FORMAT: u8 = 4;
 

@@ -29,8 +29,8 @@ pub(super) fn check(
         found.add(Lint::KeyNamesOneItem, place(".key"), what, instead);
     }
 
-    // A final status is stored and replayed. If a forged event gets one for its wrong signature,
-    // the real event with the same id gets only that replay.
+    // A final refusal is replayed to each delivery with the same id and body. If a forger guesses
+    // both, the real event gets only that replay.
     let final_refusal = rule.statuses.finals.iter().find(|status| WRONG_SIGNATURE.contains(status));
     if let Some(status) = final_refusal
         && rule.terms_for("").allows_forged_events()

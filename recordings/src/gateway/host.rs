@@ -166,7 +166,7 @@ impl Host for MemoryHost {
         self.stream(|stream| match path {
             ["xds", "cluster_name"] => Some("service".into()),
             ["xds", "route_metadata", ..] => stream.route_rule.clone().map(Vec::from),
-            // "connection" | Any claim of a token, and any name in a certificate.
+            // Any claim of a token, and any name in a certificate.
             ["metadata" | "connection", ..] => Some(STAND_IN.into()),
             ["response", "code_details"] => Some(stream.code_details.into()),
             ["upstream", "request_attempt_count"] => Some(1_u64.to_le_bytes().into()),

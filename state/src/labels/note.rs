@@ -15,9 +15,9 @@ use crate::{Addition, Collection, Name};
 pub(crate) struct LabelNote {
     /// The name under which the store keeps the label's history.
     pub(super) history: Name,
-    /// A history's name depends on the gateways' secret, so these are the label's histories under
-    /// their other secrets. The key goes into these too, so that the keys from before a change of
-    /// the secret find it.
+    /// A label that is a credential is stored as a digest with the gateways' secret. These are its
+    /// histories under their other secrets. The key goes into these too, so that the keys from
+    /// before a change of the secret find it.
     aliases: BTreeSet<Name>,
     pub(super) key: LabelledKey,
     /// Whether different operations have this label on purpose, as instalments do.

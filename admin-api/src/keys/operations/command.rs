@@ -41,7 +41,7 @@ pub(crate) enum What {
     Release { force: bool, grounds: Grounds },
     /// Records `outcome` as the result that retries get.
     Resolve { outcome: Outcome, force: bool, grounds: Grounds },
-    /// Deletes a finished key.
+    /// Deletes a key that is finished or waits for a retry.
     Forget { grounds: Grounds },
     /// Keeps the key from expiring for this many days.
     Keep { days: u32 },

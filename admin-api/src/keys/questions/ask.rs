@@ -65,7 +65,7 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
         is_trial,
     };
 
-    // Change the key as the answer says. The text in `next` tells operators what came of that.
+    // Change the key as the answer says. The text in `next` tells operators the result.
     let next = match reply.statement {
         Statement::StillWorking | Statement::NoAnswer => Next::AskAgain(String::new()),
         Statement::Done(result) => decide::done(admin, &key, &id, result).await,

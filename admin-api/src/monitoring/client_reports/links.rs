@@ -149,7 +149,7 @@ async fn all(admin: &Admin) -> ApiResult<Vec<(Name, StoredReportLink)>> {
 pub(crate) async fn share(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(ShareReport { client, namespace, language, reason }, _room): Body<ShareReport>,
+    Body(ShareReport { client, namespace, language, reason }, _memory_permit): Body<ShareReport>,
 ) -> ApiResult<Json<ReportLink>> {
     for (field, name) in [("client", Some(&client)), ("namespace", namespace.as_ref())] {
         if name.is_some_and(|name| name.chars().count() > NAME_BYTES_MAX) {
@@ -272,7 +272,7 @@ pub(crate) async fn revoke(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
     Path(id): Path<String>,
-    Body(EndAccess { reason }, _room): Body<EndAccess>,
+    Body(EndAccess { reason }, _memory_permit): Body<EndAccess>,
 ) -> ApiResult<Json<ReportLinkInfo>> {
     let not_found = || {
         let why = "No such link in your namespaces. It may have ended. `latchkey report-link list` \

@@ -30,7 +30,7 @@ use crate::{Actor, Admin, audit};
 pub(crate) async fn check(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(CheckDuplicates { ids, reason }, _room): Body<CheckDuplicates>,
+    Body(CheckDuplicates { ids, reason }, _memory_permit): Body<CheckDuplicates>,
 ) -> ApiResult<Json<CheckedDuplicates>> {
     let note = audit::reason(&reason)?;
     let names = names(&ids)?;

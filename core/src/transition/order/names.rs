@@ -20,7 +20,7 @@ use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour};
 use crate::record::order::OrderDigest;
 use crate::record::placeholder::{Placeholder, PlaceholderKind, Stored};
-use crate::record::{Record, State};
+use crate::record::{State};
 use crate::time::StoreTime;
 use crate::transition::names::{self, NameInStore};
 

@@ -4,10 +4,10 @@
 //! The record is in progress while the service may work. Each request starts the record again as a
 //! first attempt, so no retry budget, pause or attempt limit applies.
 //!
-//! A request has an *unseen end* if no response came, so that the service may still work on it. The
-//! session then stays locked until a late answer comes, or for five minutes. So it never needs an
-//! operator. The record lists such requests in `trail.ended`, by their fencing token (`fence`), a
-//! number that rises with each request.
+//! A request has an *unseen end* if the service may still work on it: no response came, or one such
+//! as a proxy's 504. The session then stays locked until a late answer comes, or for five minutes.
+//! So it never needs an operator. The record lists such requests in `trail.ended`, by their fencing
+//! token (`fence`), a number that rises with each request.
 //!
 //! | file | decides |
 //! |---|---|

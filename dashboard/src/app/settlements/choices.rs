@@ -60,7 +60,7 @@ fn text_field(
     label: &'static str,
     field: fn(&mut SettleChoices) -> &mut String,
 ) -> AnyView {
-    // Each preview sets all choices anew. The memo passes on only real changes, so that a preview
+    // Each preview sets all choices again. The memo passes on only real changes, so that a preview
     // does not replace what you are typing.
     let value = Memo::new(move |_| field(&mut draft.choices.get()).clone());
     let set = move |text| draft.choices.update(|choices| *field(choices) = text);

@@ -106,7 +106,7 @@ async fn scan(opened: &Opened) -> Result<Scan, Failure> {
         scan.keys += count_keys(&page);
         for entry in page.iter().filter(|entry| entry.collection == Collection::Records) {
             match decode_stored(&entry.value.bytes) {
-                // A mark is no key of its own, but only another name of a key or an order.
+                // A placeholder is only another name of a key or an order.
                 Ok(Stored::Mark(_)) => {}
                 Ok(Stored::Record(record)) => scan.open += u64::from(record.unresolved()),
                 Err(_) => scan.unreadable.push(format!("{:?}", entry.name)),

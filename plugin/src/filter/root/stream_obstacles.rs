@@ -72,7 +72,6 @@ impl Shortage {
     /// Starts timing an HTTP call to the server. A slow call may be waiting for a connection held
     /// by a gRPC stream.
     pub(super) fn watch(&mut self, host: &dyn Host, token: u32, timeout_ms: u32) {
-        // Half of each millisecond is 500 µs.
         let half_timeout_us = u64::from(timeout_ms).saturating_mul(500);
         self.slow_at_us.insert(token, host.now_us().saturating_add(half_timeout_us));
     }

@@ -1,8 +1,8 @@
 //! The end of a stream: counts its request, and tells the engine if the stream has ended early.
 //!
 //! A *stream* is one client's request and its response. The *engine* outlives it, and has to tell
-//! the server how a request has ended that was sent upstream. A response with a status has an
-//! outcome that can be stored. One without a status makes the outcome *unknown*: the request may or
+//! the server how a request has ended that was sent upstream. If the response is missing or was cut
+//! short, the engine usually gets no status. That makes the outcome *unknown*: the request may or
 //! may not have taken effect. Envoy's *response code details* say why the stream has ended.
 
 use latchkey_core::http::classify::is_ended_by_client;
