@@ -49,3 +49,9 @@ impl EnvoyAdmin {
 pub(super) fn is_disconnected(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(ureq::Error::Io(_) | ureq::Error::ConnectionFailed))
 }
+
+/// Whether nothing listens there. A closed connection proves less: a tunnel may have broken.
+pub(super) fn is_refused(error: &anyhow::Error) -> bool {
+    let Some(ureq::Error::Io(cause)) = error.downcast_ref() else { return false };
+    cause.kind() == std::io::ErrorKind::ConnectionRefused
+}

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use self::activity::{Activity, GAUGES, Heartbeat};
 pub(crate) use self::admin::EnvoyAdmin;
-use self::admin::is_disconnected;
+use self::admin::{is_disconnected, is_refused};
 
 /// The longest time that load balancers and idle connections get to leave.
 const LEAVING_MAX: Duration = Duration::from_secs(60);
@@ -97,18 +97,18 @@ impl Drain {
         let _may_be_gone = self.admin.post("quitquitquit").await;
 
         let deadline = Instant::now() + EXIT_TIMEOUT;
-        while self.is_still_draining().await? {
-            ensure!(Instant::now() < deadline, "Envoy is drained, but has not stopped");
+        while self.may_still_drain().await? {
+            ensure!(Instant::now() < deadline, "Envoy is drained, but may not have stopped");
             sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Envoy has the state `DRAINING` from its failed health check until its end. A new one does not.
-    async fn is_still_draining(&self) -> Result<bool> {
+    async fn may_still_drain(&self) -> Result<bool> {
         match self.admin.get("server_info").await {
             Ok(info) => Ok(info.contains("\"DRAINING\"")),
-            Err(error) if is_disconnected(&error) => Ok(false),
+            Err(error) if is_disconnected(&error) => Ok(!is_refused(&error)),
             Err(error) => Err(error.context("Envoy is drained, but may not have stopped")),
         }
     }
