@@ -8,8 +8,10 @@
 //! pauses. So if servers have used two copies side by side, the later stamp can seem to include the
 //! earlier one. That is why the keys themselves must agree too.
 
+use std::collections::BTreeSet;
+
 use super::{Found, joined};
-use crate::record::{CompletedBy, Record, State};
+use crate::record::{CompletedBy, Fence, Record, State};
 
 /// One of the two stores of a move.
 #[derive(Clone, Debug)]
@@ -36,6 +38,8 @@ pub enum Keys {
     None,
     /// The other store knows at least as much about each key.
     AllInOther,
+    /// The other store lacks only operators' decisions, and stops the retries of these keys.
+    SomeDecidedHere,
     /// The other store lacks nothing, but has since released, resolved or deleted a key whose
     /// retries this store stops.
     SomeDecidedInOther,
@@ -52,7 +56,7 @@ impl Keys {
 
         // A restore of `own` would change `other`, so `own` knows more.
         if joined(own, other).is_some() {
-            Self::SomeOnlyHere
+            if only_adds_decision(own, other) { Self::SomeDecidedHere } else { Self::SomeOnlyHere }
         } else if is_freed || is_resolved {
             Self::SomeDecidedInOther
         } else {
@@ -61,9 +65,32 @@ impl Keys {
     }
 }
 
-/// Whether the key waits for a retry, or the order may be paid by another key.
+/// Whether `own` differs from `other` by no request, but only by an operator's decision about a key
+/// that `other` protects. On a copy, that decision may have been practice. So a merge leaves it out.
+#[must_use]
+pub fn only_adds_decision(own: &Record, other: &Record) -> bool {
+    latest_attempts(own) == latest_attempts(other)
+        && decisions(own) > decisions(other)
+        && !lets_request_run(other)
+}
+
+fn latest_attempts(record: &Record) -> BTreeSet<Fence> {
+    record.tries().map(|tried| tried.fence).collect()
+}
+
+/// How many of the record's tries an operator has released, reopened or resolved.
+fn decisions(record: &Record) -> usize {
+    let freed = record.tries().filter(|tried| {
+        tried.is_reopened() || matches!(tried.own_state(), State::Retryable { released: true, .. })
+    });
+    freed.count() + results_by_operator(record)
+}
+
+/// Whether the key's next retry runs, or the order may be paid by another key.
 fn lets_request_run(record: &Record) -> bool {
-    matches!(record.state, State::Retryable { .. }) || (record.is_order() && record.frees_order())
+    let waits_for_retry =
+        matches!(record.state, State::Retryable { .. }) && !record.has_used_all_attempts();
+    waits_for_retry || (record.is_order() && record.frees_order())
 }
 
 /// How many results an operator has recorded: at most one for a key, and one for each key of an
@@ -110,7 +137,7 @@ pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Option<MovePlan> {
     // If the target has received everything, the source only needs to be closed.
     if !source.has_own_audit_entry && has_received(&target.found, source) {
         match source.keys {
-            Keys::None | Keys::AllInOther | Keys::SomeDecidedInOther => {
+            Keys::None | Keys::AllInOther | Keys::SomeDecidedHere | Keys::SomeDecidedInOther => {
                 return Some(MovePlan::CloseSource);
             }
             Keys::SomeOnlyHere => {}
@@ -119,7 +146,8 @@ pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Option<MovePlan> {
 
     // Otherwise the target can be overwritten, if it has nothing that the source lacks.
     let is_old_copy = source.found.includes(&target.found) || is_unused_copy(target, source);
-    (is_old_copy && target.keys != Keys::SomeOnlyHere).then_some(MovePlan::RefillTarget)
+    let knows_more = matches!(target.keys, Keys::SomeDecidedHere | Keys::SomeOnlyHere);
+    (is_old_copy && !knows_more).then_some(MovePlan::RefillTarget)
 }
 
 /// Whether `copy` is a copy of `original` that was never in real use.

@@ -18,9 +18,9 @@
 
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour};
+use crate::record::State;
 use crate::record::order::OrderDigest;
 use crate::record::placeholder::{Placeholder, PlaceholderKind, Stored};
-use crate::record::{State};
 use crate::time::StoreTime;
 use crate::transition::names::{self, NameInStore};
 

@@ -1,7 +1,7 @@
 //! Joining two copies of a key that have gone different ways.
 
 use super::fixture::{HOLD, SECOND, Store, claim, failure, granted, order_claim};
-use crate::data_loss::{Keys, joined};
+use crate::data_loss::{Keys, joined, only_adds_decision};
 use crate::operation::{Claim, Fail, FailKind, FilterEvent, Reply};
 
 fn attempt(store: &mut Store, claim: &Claim, succeeds: bool) {
@@ -55,6 +55,25 @@ fn a_move_notices_each_decision_about_a_held_key_in_a_copy() {
             let (held, decided) = (live.the_record(), copy.the_record());
             assert_eq!(Keys::compare(held, decided), Keys::SomeDecidedInOther);
             assert_eq!(Keys::compare(decided, decided), Keys::AllInOther);
+            assert_eq!(Keys::compare(decided, held), Keys::SomeDecidedHere);
         }
+    }
+}
+
+#[test]
+fn a_merge_takes_the_retry_of_a_released_key_but_not_the_release_alone() {
+    let of_key = [1, 2].map(|number| claim(number, HOLD));
+    let of_order = [1, 2].map(|number| order_claim(number, "key", 1, HOLD));
+    for [first, retry] in [of_key, of_order] {
+        let mut live = Store::new();
+        attempt(&mut live, &first, false);
+        let mut copy = live.clone();
+        copy.pass(SECOND);
+        copy.release(true);
+        assert!(only_adds_decision(copy.the_record(), live.the_record()));
+
+        attempt(&mut copy, &retry, true);
+        assert!(!only_adds_decision(copy.the_record(), live.the_record()));
+        assert_eq!(Keys::compare(copy.the_record(), live.the_record()), Keys::SomeOnlyHere);
     }
 }

@@ -17,6 +17,7 @@ use super::settings::Settings;
 use super::target::Target;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::former_store::{Contents, Former, contents_of, how_to_move};
+use crate::commands::store::copy_has_decided_keys;
 use crate::config::{
     Flags, Prepared, SQLITE_FILE, Variables, default_data_dir, parse_store, resolve_store, table,
 };
@@ -82,6 +83,16 @@ impl Switch<'_> {
         let address = old.address();
         if address == target.url.address() {
             return None;
+        }
+
+        if !self.is_prepared_store && copy_has_decided_keys(old, &target.url).await {
+            return Some(format!(
+                "{} has released, resolved or deleted keys that {address} protects. If that was \
+                 practice, their retries would run again. To compare both stores, {}\nThen \
+                 run `latchkey init` again, with the store that you have kept",
+                target.url,
+                how_to_move(old, &target.url)
+            ));
         }
 
         // An old copy of `old`, as from a trial, has no data of its own: a move fills it again.

@@ -10,7 +10,7 @@ use latchkey_core::data_loss::{Keys, MoveSide};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::drive;
-use latchkey_state::{Collection, Entry, Swapped, Write};
+use latchkey_state::{Collection, Entry, StoreUrl, Swapped, Write};
 
 use super::is_key;
 use super::opened::Opened;
@@ -76,6 +76,24 @@ pub(super) async fn side(own: &Opened, other: &Opened) -> Result<MoveSide, Failu
         has_own_audit_entry: has_own_audit_entry(own, other).await?,
         is_prepared: prepared_stores()?.iter().any(|prepared| prepared.is_at(&own.url)),
     })
+}
+
+/// Whether `copy` has all that `original` has, but has since released, resolved or deleted a key
+/// that `original` protects. False if `original` has moved, or if a store cannot be read.
+pub(crate) async fn copy_has_decided_keys(original: &StoreUrl, copy: &StoreUrl) -> bool {
+    let compare = async || -> Result<bool, Failure> {
+        let original = Opened::to_read(original.clone().existing()).await?;
+        let copy = Opened::at(copy.clone().existing()).await?;
+        let in_original = original.find().await?;
+        let in_copy = copy.find().await?;
+
+        // A decision needs a server, which changes the stamp. That saves reading a fresh copy.
+        if in_copy.stamp == in_original.stamp || !in_copy.includes(&in_original) {
+            return Ok(false);
+        }
+        Ok(side(&original, &copy).await?.keys == Keys::SomeDecidedInOther)
+    };
+    compare().await.unwrap_or(false)
 }
 
 /// The stores that `init` has prepared for this machine's servers.

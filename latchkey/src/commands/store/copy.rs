@@ -147,9 +147,10 @@ fn unconfirmed_decisions(kept: &Opened, dropped: &Opened, kept_keys: Keys) -> Fa
     let (kept, dropped) = (&kept.url, &dropped.url);
     let advice = if kept_keys == Keys::SomeOnlyHere {
         format!(
-            "{kept} also has keys of its own, so do not give it up if clients have paid through it. \
-             Look up each payment that was decided there for practice, because its retry can run \
-             again. Then add --keep-decisions."
+            "If all decisions were real, add --keep-decisions. If any was practice, keep {dropped}. \
+             {kept} also has keys of its own, so if clients have paid through it, first add its \
+             `latchkey store backup` to {dropped} with `latchkey store restore --merge`, which \
+             leaves the decisions out. Then move {kept} to {dropped}."
         )
     } else {
         format!(

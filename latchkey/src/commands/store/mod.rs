@@ -8,6 +8,8 @@ mod move_back;
 mod opened;
 mod restore;
 
+pub(crate) use compare::copy_has_decided_keys;
+
 use std::path::PathBuf;
 
 use clap::Subcommand;
@@ -67,7 +69,7 @@ pub enum StoreCommand {
     Restore {
         /// A file from `latchkey store backup`, or a whole copy of a SQLite store
         file: PathBuf,
-        /// Also accept a backup of another store
+        /// Also accept a backup of another store, and leave out its decisions about keys that this store protects
         #[arg(long)]
         merge: bool,
         /// The store.

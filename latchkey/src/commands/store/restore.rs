@@ -10,7 +10,9 @@ use latchkey_api::access::TokenInfo;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::keys::operations::OperationOutcome;
-use latchkey_core::data_loss::{Cause, Loss, StoreStamp, Verdict, joined, judge, ran_twice};
+use latchkey_core::data_loss::{
+    Cause, Loss, StoreStamp, Verdict, joined, judge, only_adds_decision, ran_twice,
+};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::placeholder::Stored;
 use latchkey_core::record::{Record, Subject};
@@ -40,6 +42,9 @@ struct Report {
     loss: Option<StoreLoss>,
     without_outcome: Vec<Key>,
     ran_twice: Vec<Key>,
+    /// Keys that only the backup has decided, and that a merge has left as they were.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    decisions_left_out: Vec<Key>,
     /// Revoked since the backup, and left out.
     revoked_tokens: Vec<AuditEntry>,
     restored_tokens: Vec<TokenInfo>,
@@ -56,7 +61,8 @@ struct Key {
 }
 
 /// Adds the backup in `file` to the store, records which period is still lost, and prints the
-/// report. Only with `merge` does it accept a backup of another store.
+/// report. Only with `merge` does it accept a backup of another store. That may be a trial copy, so
+/// its operators' decisions then change no key that this store protects.
 pub(super) async fn restore(
     file: &Path,
     merge: bool,
@@ -122,7 +128,7 @@ pub(super) async fn restore(
     let written_at_us = stamp.written_at_us();
     let tokens_before = token::all(&driver).await?;
     let removed = to.name_in_error(removed_since(&driver, written_at_us)).await?;
-    let mut report = add_entries(&backup, &to, &driver, &removed).await?;
+    let mut report = add_entries(&backup, &to, &driver, &removed, merge).await?;
     match filling {
         Some(filling) => {
             // The empty store lacks all that has happened since the backup.
@@ -204,6 +210,7 @@ async fn add_entries(
     to: &Opened,
     driver: &Driver,
     removed: &[AuditEntry],
+    merge: bool,
 ) -> Result<Report, Failure> {
     // An entry's name is 64 hex digits: a key's identity, or a token's id padded with zeros.
     let subjects = removed.iter().filter_map(|entry| entry.subject.as_ref());
@@ -214,7 +221,8 @@ async fn add_entries(
         // Users may have signed out since.
         page.retain(|entry| entry.collection != Collection::Sessions);
         page.retain(|entry| !removed_names.contains(&format!("{:?}", entry.name)));
-        add_page(page, to, driver, &mut report).await
+        let conflicts = Conflicts { distrusts_decisions: merge, ..Conflicts::default() };
+        add_page(page, to, driver, conflicts, &mut report).await
     };
     backup.read("Restoring", write).await?;
 
@@ -226,9 +234,9 @@ async fn add_page(
     page: Vec<Entry>,
     to: &Opened,
     driver: &Driver,
+    mut conflicts: Conflicts,
     report: &mut Report,
 ) -> Result<(), Failure> {
-    let mut conflicts = Conflicts::default();
     let decide = |entry: &mut Entry, present: &Value| conflicts.merge(entry, present, driver);
     let written = to.name_in_error(put(&*to.store, page, decide)).await?;
 
@@ -241,6 +249,7 @@ async fn add_page(
     }
 
     report.ran_twice.extend(conflicts.ran_twice.into_values());
+    report.decisions_left_out.extend(conflicts.decisions_left_out.into_values());
     let duplicates = conflicts.duplicates.into_values().collect();
     to.name_in_error(driver.bookkeeping().duplicates.write(duplicates)).await?;
 
@@ -256,6 +265,9 @@ async fn add_page(
 /// The maps are by name, because [`Self::merge`] runs again if a server changes the key meanwhile.
 #[derive(Default)]
 struct Conflicts {
+    /// Whether the backup's decisions about keys that the store protects are left out.
+    distrusts_decisions: bool,
+    decisions_left_out: BTreeMap<Name, Key>,
     /// The backup's blocks of the audit log's chain whose names are taken.
     displaced_blocks: Vec<Entry>,
     ran_twice: BTreeMap<Name, Key>,
@@ -285,6 +297,11 @@ impl Conflicts {
         }
 
         let Some(joined) = joined(&old, &present) else { return false };
+        if self.distrusts_decisions && only_adds_decision(&old, &present) {
+            self.decisions_left_out.insert(entry.name, Key::new(entry.name, present));
+            return false;
+        }
+
         set_record(entry, joined);
         true
     }
@@ -344,6 +361,11 @@ impl Report {
         text += &key_list(
             "Keys that ran again while they were missing. Undo the duplicates in the service",
             &self.ran_twice,
+        );
+        text += &key_list(
+            "Keys that were decided only in the backup, which may have been practice. They stay \
+             as they were. If a decision was real, make it again",
+            &self.decisions_left_out,
         );
 
         let revoked = self

@@ -9,7 +9,8 @@ from http.client import HTTPConnection, HTTPException
 from io import BytesIO
 
 DAY_US = 86_400_000_000
-CLAIM, COMPLETE = 3, 5
+CLAIM, COMPLETE, FAIL = 3, 5, 6
+AMBIGUOUS = 3
 CLAIMED, FAILED = 1, 10
 NEVER_VOID = {1: 1 << 53}
 REPORTS_MAX = 30
@@ -61,8 +62,8 @@ def call(port, token, operation):
     return {} if FAILED in result else result
 
 
-def pay(port, token, key):
-    """Whether the payment has run. The rule has `on_store_loss: reject`."""
+def pay(port, token, key, crashes=False):
+    """Whether the payment has run. If it `crashes`, its key is stuck. The rule has `on_store_loss: reject`."""
     execution = unanswered.pop(key, None) or os.urandom(16)
     candidate = {1: {1: 1, 2: b"a", 3: bytes(32)}, 2: b"upstream-key"}
     terms = {1: 2, 2: 3, 3: 60_000_000, 4: DAY_US, 5: DAY_US}
@@ -77,7 +78,9 @@ def pay(port, token, key):
     fence = decode(result[CLAIMED])[1]
     ticket = {1: execution, 2: fence, 3: 1, 4: 1, 5: candidate, 6: terms, 7: subject, 8: b"edge"}
     response = {1: 201, 2: 1, 3: b"a", 4: bytes(16), 5: bytes(32)}
+    failure = {1: execution, 2: fence, 3: candidate[1], 4: AMBIGUOUS, 5: 500, 7: subject}
+    report = {FAIL: failure} if crashes else {COMPLETE: {1: ticket, 3: response}}
     for _ in range(REPORTS_MAX):
-        if call(port, token, {COMPLETE: {1: ticket, 3: response}}):
+        if call(port, token, report):
             break
     return True

@@ -206,6 +206,17 @@ async fn a_move_adopts_no_practice_decision_although_the_trial_server_runs() -> 
 }
 
 #[tokio::test]
+async fn a_move_and_init_refuse_a_copy_with_a_practice_release() -> anyhow::Result<()> {
+    run("second_stores.py", "practice_and_init").await
+}
+
+#[tokio::test]
+async fn a_move_after_a_merge_keeps_the_payments_of_a_copy_without_its_practice()
+-> anyhow::Result<()> {
+    run("second_stores.py", "practice_and_payments").await
+}
+
+#[tokio::test]
 async fn a_move_keeps_the_decisions_of_a_copy_only_if_it_is_told_to() -> anyhow::Result<()> {
     run("second_stores.py", "live_decision").await
 }

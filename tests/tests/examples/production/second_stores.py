@@ -24,8 +24,11 @@ class Site(Machine):
         until("a payment runs", lambda: claims.pay(self.port, TOKEN, key))
         assert not [earlier for earlier in paid if claims.pay(self.port, TOKEN, earlier)]
         if not keeps_serving:
-            self.processes["server"].terminate()
-            self.processes.pop("server").wait()
+            self.stop_server()
+
+    def stop_server(self):
+        self.processes["server"].terminate()
+        self.processes.pop("server").wait()
 
     def expect_closed(self, store):
         self.run(f"{SERVE} --store {store} --store-must-exist=false", 1, "moved to")
@@ -105,6 +108,52 @@ def practice():
         site.run(f"store copy --move {OLD} {REDIS}", 1, "only practice")
         site.run(f"store copy --move {REDIS} {OLD}", 1, "only practice")
         site.pay("b", paid="a")
+
+
+def practice_on_stuck_keys(site):
+    """Leaves a server running on a copy, in which one stuck key is released, one resolved, and one payment deleted."""
+    site.variables["LATCHKEY_ADMIN_TOKEN"] = site.run(f"init --store {OLD}").stdout.strip()
+    site.pay("a", keeps_serving=True)
+    for key in "xy":
+        until("a key is stuck", lambda key=key: claims.pay(site.port, TOKEN, key, crashes=True))
+    site.stop_server()
+
+    site.run(f"store copy {OLD} {REDIS}")
+    site.serve(port=site.port, flags=f"--store {REDIS} --store-must-exist=false", **site.secrets())
+    confirmed = "--client acme --reason practice --yes"
+    site.run(f"keys release x {confirmed}")
+    site.run(f"keys resolve y --status 402 {confirmed}")
+    until("the key is deleted", lambda: site.run(f"keys delete a {confirmed}", None).returncode == 0, pause_s=0.5)
+
+
+def practice_and_init():
+    with Site() as site:
+        practice_on_stuck_keys(site)
+        site.stop_server()
+
+        site.run(f"init --store {REDIS}", 1, "If that was practice")
+        site.run(f"store copy --move {OLD} {REDIS}", 1, "only practice")
+        site.run(f"store copy --move {REDIS} {OLD}", 1, "only practice")
+        site.pay("b", paid="axy")
+
+
+def practice_and_payments():
+    with Site() as site:
+        practice_on_stuck_keys(site)
+        until("a client pays", lambda: claims.pay(site.port, TOKEN, "b"))
+        site.stop_server()
+
+        site.run(f"store copy --move {OLD} {REDIS}", 1, "restore --merge")
+        site.run(f"store backup backup.sqlite --store {REDIS}")
+        merged = json.loads(site.run("store restore --merge backup.sqlite --json").stdout)
+        assert len(merged["decisions_left_out"]) == 2, merged
+        site.run(f"store copy --move {REDIS} {OLD}")
+        site.expect_closed(REDIS)
+
+        site.run("store acknowledge --reason merged")
+        site.pay("c", paid="abxy", keeps_serving=True)
+        stuck = json.loads(site.run("keys list --stuck --json").stdout)["keys"]
+        assert sorted(key["key"] for key in stuck) == ["x", "y"], stuck
 
 
 def live_decision():
