@@ -278,6 +278,15 @@ impl Record {
         self.attempts.iter().any(|attempt| attempt.counted_fate().may_have_acted())
     }
 
+    /// Whether an attempt before the latest one may have had an effect, also that of another key of
+    /// the same order. Then it is not enough to know that the latest attempt did nothing.
+    #[must_use]
+    pub fn earlier_attempt_may_have_acted(&self) -> bool {
+        let mut attempts = self.tries().flat_map(|tried| tried.attempts.iter());
+        attempts
+            .any(|earlier| earlier.fence != self.fence && earlier.counted_fate().may_have_acted())
+    }
+
     /// Whether the service, asked about the key, has answered "done", and not with a failure such
     /// as 402.
     #[must_use]

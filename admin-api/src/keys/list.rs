@@ -3,7 +3,8 @@
 //!
 //! A key is *stuck* if it needs an operator's decision, and *asking* if the server asks its service
 //! what happened. It is *in flight* unless it only waits for its client's retry. A *group* counts
-//! the keys with one value of a filter, such as one rule.
+//! the keys with one value of a filter, such as one rule. [`stuck_groups`] are another matter: each
+//! has the stuck keys of one incident.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::HashMap;
@@ -11,7 +12,9 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use latchkey_api::keys::endpoint::RequestLine;
 use latchkey_api::keys::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortBy};
+use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
 
 use super::deprecated::cursor;
@@ -45,6 +48,7 @@ pub(crate) async fn list(
 ) -> ApiResult<Json<KeyPage>> {
     let limit = within("limit", query.limit.unwrap_or(LIMIT), PAGE_MAX)?;
     let page = within("page", query.page.unwrap_or(1), PAGES_MAX)?;
+    check_period(query.from_us, query.until_us)?;
 
     let open = open_keys(&admin, waiting_keys(&query)).await?;
     let all: Vec<_> = if query.needs_approval == Some(true) {
@@ -60,17 +64,30 @@ pub(crate) async fn list(
         if query.reverse == Some(true) { order.reverse() } else { order }
     });
 
+    let mut stuck_groups = stuck_groups(keys.iter().copied());
+    let stuck_groups_total = stuck_groups.len();
+    stuck_groups.truncate(GROUPS_MAX);
+
     // Old scripts send a cursor instead of a page's number.
     let start = cursor::passed(&keys, &query)?.unwrap_or((page - 1) * limit);
     Ok(Json(KeyPage {
         total: keys.len(),
         groups: groups(&all, &query, open.now_us),
+        stuck_groups,
+        stuck_groups_total,
         keys: keys.iter().skip(start).take(limit).copied().cloned().collect(),
         more: open.more,
         now_us: open.now_us,
         next: cursor::next(&keys, start + limit, &query),
         scanned: all.len(),
     }))
+}
+
+pub(super) fn check_period(from_us: Option<u64>, until_us: Option<u64>) -> ApiResult<()> {
+    if from_us.unwrap_or(0) > until_us.unwrap_or(u64::MAX) {
+        return Err(ApiError::unprocessable("The time ends before it begins. Swap both times."));
+    }
+    Ok(())
 }
 
 /// How many of the keys that wait for a retry must be read. Only a list that asks for such keys
@@ -107,6 +124,16 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
         && query.gateway.as_ref().is_none_or(|gateway| key.gateway == *gateway)
         && query.age_min_s.is_none_or(|least| age_s >= least)
         && query.attempt_min.is_none_or(|least| key.attempt >= least)
+        && query.namespace.as_ref().is_none_or(|namespace| key.namespace == *namespace)
+        && matches_last_attempt(key, query)
+}
+
+fn matches_last_attempt(key: &KeySummary, query: &KeyQuery) -> bool {
+    query.from_us.is_none_or(|from_us| key.attempt_at_us >= from_us)
+        && query.until_us.is_none_or(|until_us| key.attempt_at_us <= until_us)
+        && query.status.is_none_or(|status| key.error_status() == Some(status))
+        && query.earlier_unknown.is_none_or(|wanted| key.earlier_unknown == wanted)
+        && RequestLine::parse(&key.request).matches(query.method.as_deref(), query.path.as_deref())
 }
 
 fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {

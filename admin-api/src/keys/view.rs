@@ -212,6 +212,8 @@ impl<'a> View<'a> {
             proposed_by: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
             attempt: record.attempt,
+            attempt_at_us: record.attempt_began_at().0,
+            earlier_unknown: record.earlier_attempt_may_have_acted(),
             sent: record.sent,
             attempts_max: record.terms.attempts_max,
             gateway: record.gateway.clone(),

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::keys::list::KeyQuery;
+
 /// Which outages are listed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
@@ -40,6 +42,13 @@ pub struct Outage {
     pub waiting: u64,
     /// Its keys that need a decision.
     pub stuck: u64,
+    /// With `keys_until_us`, the period in which the last attempts of these keys began. `/keys` takes it as
+    /// `from_us` and `until_us`. None without such keys.
+    #[serde(default)]
+    pub keys_from_us: Option<u64>,
+    /// The end of that period, in µs since the Unix epoch.
+    #[serde(default)]
+    pub keys_until_us: Option<u64>,
     /// The ten clients with the most of these keys.
     pub clients: Vec<WaitingClient>,
     /// Whether the rule's budgets still reject retries.
@@ -73,6 +82,17 @@ pub struct OutageList {
 }
 
 impl Outage {
+    /// The query for the keys that this outage has left open. `None` if there are none.
+    #[must_use]
+    pub fn keys_query(&self) -> Option<KeyQuery> {
+        Some(KeyQuery {
+            rule: Some(self.rule.clone()),
+            from_us: Some(self.keys_from_us?),
+            until_us: self.keys_until_us,
+            ..KeyQuery::default()
+        })
+    }
+
     /// What was down and when. `clock` writes a time, which is in s since the Unix epoch.
     #[must_use]
     pub fn title(&self, clock: impl Fn(u64) -> String) -> String {

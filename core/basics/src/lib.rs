@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod path;
 pub mod sort;
 pub mod success;
 pub mod time_units;

@@ -214,6 +214,12 @@ impl Record {
         matches!(self.state, State::Held { .. }) || (is_lost && self.terms.on_ambiguous.holds())
     }
 
+    /// When the latest attempt began. Its fencing token is that time, or a little later.
+    #[must_use]
+    pub fn attempt_began_at(&self) -> StoreTime {
+        StoreTime(self.fence.0).min(self.changed_at).max(self.created_at)
+    }
+
     /// Whether the key has no final outcome yet.
     #[must_use]
     pub fn unresolved(&self) -> bool {

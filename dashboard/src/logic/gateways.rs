@@ -37,6 +37,8 @@ pub(crate) mod tests {
             has_ask_address: false,
             proposed_by: None,
             attempt: 1,
+            attempt_at_us: 1_000,
+            earlier_unknown: false,
             sent: 1,
             attempts_max: 3,
             gateway: "edge".to_owned(),

@@ -105,6 +105,8 @@ pub(super) async fn describe(
         outage.is_limited = now.is_some_and(|sums| sums.over_budget > 0);
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
+        outage.keys_from_us = keys.iter().map(|key| key.attempt_at_us).min();
+        outage.keys_until_us = keys.iter().map(|key| key.attempt_at_us).max();
         outage.clients = clients;
         outage.summary = summary::sentences(&outage, now.map_or(0, |sums| sums.re_executions));
         outages.push(outage);

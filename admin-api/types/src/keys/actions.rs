@@ -90,8 +90,8 @@ impl KeyAction {
             ),
             (Self::Resolve, KeyState::Lost | KeyState::Held) => Effect::Does(NO_RETRY_RUNS),
             (Self::Resolve, KeyState::Exhausted | KeyState::Retryable) => Effect::Does(
-                "Warning: these orders may never have been paid. If you record a success, clients \
-                 take them as paid, and no retry runs. Check with your provider first.",
+                "Warning: these requests may never have run. If you record a success, clients take \
+                 them as done, and no retry runs. Check with your service first.",
             ),
             (Self::Resolve, KeyState::Completed) => {
                 Effect::Impossible("This key has its final result.")

@@ -7,7 +7,7 @@ use super::doubts::KeyDoubts;
 use super::operations::Proposal;
 use super::orders::OrderTry;
 use super::responses::StoredResponse;
-use super::summary::KeySummary;
+use super::summary::{KeyState, KeySummary};
 use crate::Open;
 use crate::questions::KeyQuestions;
 use crate::text::many;
@@ -135,6 +135,31 @@ impl Happening {
 }
 
 impl KeyDetail {
+    /// Why retries got 409, for a key without a cause of its own. `None` if none did.
+    #[must_use]
+    pub fn why_rejected(&self) -> Option<&'static str> {
+        let key = &self.summary;
+        let is_resolved = self.response.as_ref().is_some_and(|response| response.by_operator);
+        if key.observed && key.state == KeyState::Completed && !is_resolved {
+            return Some(
+                "The request ran while its rule only observed, so retries cannot get a replay.",
+            );
+        }
+        if key.last_status == Some(409) && !is_resolved {
+            return Some("Your service itself answered 409.");
+        }
+
+        // An order also rejects requests after its result, and so does a session.
+        if !key.is_plain() || self.rejected_retries == 0 {
+            return None;
+        }
+        Some(if key.attempt == 1 && !is_resolved {
+            "Retries were rejected because the first request had not finished yet."
+        } else {
+            "Retries were rejected while the key had no result. The timeline has its attempts."
+        })
+    }
+
     /// How many requests for this order were stopped, in sentences. `None` for a key, and if there were none.
     #[must_use]
     pub fn stopped_requests(&self) -> Option<String> {

@@ -1,9 +1,9 @@
-//! The one word that answers "Was it paid?".
+//! The one word that answers "Did it go through?".
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
-/// Whether a key, an order or a try has paid.
+/// Whether a key, an order or a try has gone through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
@@ -48,7 +48,7 @@ impl Headline {
             (Self::Succeeded, false) => "The request went through.",
             (Self::Succeeded, true) => "This order is paid. No further request for it runs.",
             (Self::Pending, false) => {
-                "The request may have gone through by now, and your provider knows."
+                "The request may have gone through by now, and your service knows."
             }
             (Self::Pending, true) => {
                 "This order may be paid by now, and your provider knows. No further request for it \

@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use super::stuck_groups::StuckGroup;
 use super::summary::{Cause, KeyState, KeySummary};
+use crate::Named as _;
+use crate::text::{count, quoted};
 
 /// The maximum of keys on a page.
 pub const PAGE_MAX: usize = 10_000;
@@ -51,6 +54,30 @@ pub struct KeyQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(format = "uint32", maximum = 4294967295u32))]
     pub attempt_min: Option<u32>,
+    /// Only keys of this namespace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// Only requests with this method. Empty for rules that do not store requests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
+    /// Only requests with this whole path. `{id}` stands for any id, as in `/orders/{id}/pay`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    /// Only keys whose last attempt got this status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(maximum = 65535))]
+    pub status: Option<u16>,
+    /// Only keys whose last attempt began at this time or later, in µs since the Unix epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub from_us: Option<u64>,
+    /// Only keys whose last attempt began at this time or earlier.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub until_us: Option<u64>,
+    /// Only keys with an earlier attempt that may have had an effect, or only the others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_unknown: Option<bool>,
     /// The order. By default stuck keys come first, the oldest at the top.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]
@@ -103,6 +130,12 @@ pub struct KeyPage {
     pub total: usize,
     /// The numbers of matching keys by cause, rule, client and gateway.
     pub groups: Groups,
+    /// The matching stuck keys by endpoint, status or cause, and period. Up to 50 groups, the largest first.
+    #[serde(default)]
+    pub stuck_groups: Vec<StuckGroup>,
+    /// How many such groups there are.
+    #[serde(default)]
+    pub stuck_groups_total: usize,
     /// Whether the store has more open keys than the server looked at. Stuck keys come first, up to 50,000.
     /// To see more keys that wait for a retry, ask for their `state`.
     pub more: bool,
@@ -178,4 +211,58 @@ pub struct FoundKeys {
     pub more: bool,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
+}
+
+// === impl KeyQuery ===
+
+impl KeyQuery {
+    /// The filters that `latchkey keys list` and `release` share, as flags for a shell. Each flag
+    /// follows a space. `time` writes a time as the commands read it.
+    pub fn filter_flags(&self, time: impl Fn(u64) -> String) -> String {
+        let flags = [
+            ("state", self.state.map(|state| state.name().to_owned())),
+            ("namespace", self.namespace.clone()),
+            ("rule", self.rule.clone()),
+            ("client", self.client.clone()),
+            ("gateway", self.gateway.clone()),
+            ("method", self.method.clone()),
+            ("path", self.path.clone()),
+            ("status", self.status.map(|status| status.to_string())),
+            ("cause", self.cause.map(|cause| cause.name().to_owned())),
+            ("since", self.from_us.map(&time)),
+            ("until", self.until_us.map(&time)),
+            ("older-than", self.age_min_s.map(|seconds| format!("{seconds}s"))),
+            ("earlier-unknown", self.earlier_unknown.map(|wanted| wanted.to_string())),
+        ];
+
+        let mut line = String::new();
+        for (name, value) in flags {
+            if let Some(value) = value {
+                line += &format!(" --{name} {}", quoted(&value));
+            }
+        }
+        line
+    }
+}
+
+// === impl KeyPage ===
+
+impl KeyPage {
+    /// What `stuck_groups` leaves out, in sentences. `None` if the groups are complete.
+    #[must_use]
+    pub fn missing_from_groups(&self) -> Option<String> {
+        let mut sentences = Vec::new();
+        if self.stuck_groups.len() < self.stuck_groups_total {
+            sentences.push(format!(
+                "These are the {} largest of {} groups. Filter the list to see the others.",
+                self.stuck_groups.len(),
+                count(self.stuck_groups_total as u64)
+            ));
+        }
+        if self.more {
+            let cut = "The store has more open keys than were read, so the groups may be larger.";
+            sentences.push(cut.to_owned());
+        }
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
 }

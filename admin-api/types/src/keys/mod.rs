@@ -4,13 +4,16 @@
 pub mod actions;
 mod detail;
 pub mod doubts;
+pub mod endpoint;
 mod headline;
 pub mod list;
+pub mod lookup;
 pub mod operations;
 pub mod orders;
 mod responses;
 pub mod retention;
 pub mod stored_errors;
+pub mod stuck_groups;
 mod summary;
 
 pub use detail::{Happening, KeyDetail, MISSING_CONDITION, What};

@@ -17,7 +17,7 @@ pub const LOCATION_BYTES_MAX: usize = 2_048;
 /// What an operator must know before the change.
 pub const WARNING: &str = "Latchkey deletes these keys, so the next retry of each runs once, as a \
     new request. Fix the cause first, and make sure that your service did nothing before it sent \
-    this status. Only a label shows that two keys pay the same order.";
+    this status. Only a label shows that two keys are for the same operation.";
 
 /// The replays of one stored status under one rule. The numbers are approximate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +69,15 @@ pub struct StoredErrors {
     /// Only this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
+    /// Only keys of this client. Empty for anonymous clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+    /// Only requests with this method.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
+    /// Only requests with this whole path. `{id}` stands for any id, as in `/orders/{id}/pay`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
     /// The exact `Location`. A redirect needs it, because services answer successes with redirects too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<String>,
@@ -175,9 +184,11 @@ impl SkippedKeys {
             SkipReason::MayHaveActed => "an attempt may have had an effect",
             SkipReason::OtherLocation => "the redirect has another Location",
             SkipReason::LocationUnknown => "the Location is unknown",
-            SkipReason::OtherKey => "another key of the order may have paid, or is still open",
-            SkipReason::OtherKeyFailed => "the order has a later key, or one that was deleted",
-            SkipReason::CannotCheck => "Latchkey could not check all keys of the order",
+            SkipReason::OtherKey => {
+                "another key with the same label may have gone through, or is still open"
+            }
+            SkipReason::OtherKeyFailed => "the same label has a later key, or one that was deleted",
+            SkipReason::CannotCheck => "Latchkey could not check all keys with the same label",
             SkipReason::Forbidden => "you can read the namespace, but not change its keys",
             SkipReason::Changed => "changed since the preview. Preview again",
         });

@@ -49,9 +49,8 @@ pub const ASKING_LABEL: &str = "Asking the service";
 pub const APPROVAL_LABEL: &str = "Needs approval";
 
 /// What a release of a key without a label says.
-const NO_LABEL_NOTE: &str = "Latchkey cannot check whether the client has already paid with \
-    another key, because the key has no label. For future keys, set `once_per` or `label` in the \
-    rule.";
+const NO_LABEL_NOTE: &str = "Latchkey cannot check whether the client has sent this request again \
+    with another key, because the key has no label.";
 
 /// A key in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,7 +88,7 @@ pub struct KeySummary {
     pub request: String,
     /// The latest request's id in logs and traces. Empty if it has none.
     pub request_id: String,
-    /// Whether it was paid. An order's headline speaks for all of its tries. None only from older servers.
+    /// Whether it went through. An order's headline speaks for all of its tries. None only from older servers.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Headline>))]
     pub headline: Option<Open<Headline>>,
@@ -126,6 +125,12 @@ pub struct KeySummary {
     pub suspected_duplicate: bool,
     /// The number of the latest attempt, from 1.
     pub attempt: u32,
+    /// When the latest attempt began, in µs since the Unix epoch. 0 only from older servers.
+    #[serde(default)]
+    pub attempt_at_us: u64,
+    /// Whether an attempt before the latest one may have had an effect.
+    #[serde(default)]
+    pub earlier_unknown: bool,
     /// Attempts that may have reached the service since the last release.
     pub sent: u32,
     /// The maximum of `sent`, not counting attempts that the service has closed. Further retries are rejected.
@@ -255,6 +260,25 @@ impl KeySummary {
     #[must_use]
     pub fn state_label_without_proposal(&self) -> &'static str {
         if self.asking { ASKING_LABEL } else { self.state.text(KeyState::label) }
+    }
+
+    /// Whether this is neither an order nor a session, which has no upstream key.
+    #[must_use]
+    pub const fn is_plain(&self) -> bool {
+        !self.is_order && !self.upstream_key.is_empty()
+    }
+
+    /// The status with which the last attempt has failed. `None` if that attempt got no response,
+    /// although `last_status` may then have that of an earlier one.
+    #[must_use]
+    pub fn error_status(&self) -> Option<u16> {
+        if self.cause == Some(Cause::ErrorStatus.into()) { self.last_status } else { None }
+    }
+
+    /// Whether it is too early for a release, because the service may still be working.
+    #[must_use]
+    pub fn must_wait(&self) -> bool {
+        self.may_run_until_us.is_some() || self.state == KeyState::InProgress
     }
 
     /// What Latchkey cannot check before a release of this key. An order needs no such check.

@@ -17,12 +17,14 @@ use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Release,
     Resolve, Selected, SuppliedResponse,
 };
+use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_api::keys::{KeyState, KeySummary};
+use latchkey_api::text::many;
 
 use super::deprecated::Results;
 use super::find::{Selection, Which};
 use super::key_table::table;
-use super::{details, find};
+use super::{details, find, groups};
 use crate::commands::shared::arguments::{ChangeArguments, named};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
@@ -159,7 +161,7 @@ pub(super) fn change_keys(
     let client = Client::new(&change.server)?;
     check_role(&client)?;
 
-    let Selection { keys, now_us } = find::selected(&client, which)?;
+    let Selection { keys, now_us } = select(&client, which, wanted.action)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
     }
@@ -171,13 +173,7 @@ pub(super) fn change_keys(
         return Err(Failure::Usage(why.to_owned()));
     }
 
-    if let [key] = keys.as_slice() {
-        let detail = find::detail(&client, &key.identity, None)?.body;
-        print_aside(&details::all(&detail));
-    } else {
-        let is_wide = false;
-        print_aside(&table(&keys, now_us, is_wide).lines());
-    }
+    print_aside(&describe(&client, &keys, now_us)?);
     wanted.refuse_early(&client, &keys, change)?;
     print_aside(&format!("{}{preview_end}\n", plan(&keys, wanted.action, wanted.force)));
     let reason = terminal::reason(change)?;
@@ -213,6 +209,59 @@ fn send_in_chunks(
         }
     }
     Ok(results)
+}
+
+/// Shows what [`change_keys`] would ask you to confirm.
+pub(super) fn dry_run(
+    which: &Which,
+    change: &ChangeArguments,
+    wanted: &Wanted,
+) -> Result<(), Failure> {
+    let client = Client::new(&change.server)?;
+    let Selection { keys, now_us } = select(&client, which, wanted.action)?;
+
+    if change.server.json {
+        let preview = serde_json::json!({ "keys": keys, "stuck_groups": stuck_groups(&keys) });
+        print_json(&preview.to_string());
+    } else if keys.is_empty() {
+        print("No matching keys.\n");
+    } else {
+        print(&describe(&client, &keys, now_us)?);
+        print(&plan(&keys, wanted.action, wanted.force));
+    }
+    print_aside("Nothing was changed.\n");
+    Ok(())
+}
+
+/// The keys to change.
+///
+/// Who releases by period or status knows that these attempts did nothing. That says nothing about
+/// a key's earlier attempts, so such a key needs to be asked for.
+fn select(client: &Client, which: &Which, action: KeyAction) -> Result<Selection, Failure> {
+    let mut selection = find::selected(client, which)?;
+    if action != KeyAction::Release || !which.filters.ignores_earlier_attempts() {
+        return Ok(selection);
+    }
+
+    let left_out = selection.keys.extract_if(.., |key| key.earlier_unknown).count();
+    if left_out > 0 {
+        print_aside(&format!(
+            "{} left out: an earlier attempt may have gone through. To see which, add \
+             --earlier-unknown true --dry-run.\n",
+            many(left_out as u64, "key")
+        ));
+    }
+    Ok(selection)
+}
+
+/// Everything about one key, or a table of several with their groups.
+fn describe(client: &Client, keys: &[KeySummary], now_us: u64) -> Result<String, Failure> {
+    if let [key] = keys {
+        return Ok(details::all(&find::detail(client, &key.identity, None)?.body));
+    }
+
+    let is_wide = false;
+    Ok(table(keys, now_us, is_wide).lines() + &groups::of_selection(keys, now_us))
 }
 
 /// Fails for a viewer, who should not read a preview and confirm it first.

@@ -6,7 +6,8 @@ use latchkey_api::keys::actions::KeyAction;
 
 use super::change::{Overrides, Wanted, change_keys};
 use super::deprecated::KeyFlags;
-use super::find::{Filters, Which};
+use super::filters::Filters;
+use super::find::Which;
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
 

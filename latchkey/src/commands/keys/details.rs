@@ -6,6 +6,7 @@
 //! text `b`. A *doubt* is the server's warning against a change of the key.
 
 use latchkey_api::keys::MISSING_CONDITION;
+use latchkey_api::keys::lookup::{TRY_A_SUCCESS, UPSTREAM_KEY_LABEL};
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::orders::{self, OrderTry};
 use latchkey_api::keys::{Happening, Headline, KeyDetail, KeyState, KeySummary};
@@ -149,10 +150,13 @@ fn facts(detail: &KeyDetail) -> String {
         None => key.headline_label().to_owned(),
     };
 
+    let upstream_key_name = UPSTREAM_KEY_LABEL.to_lowercase();
     let mut rows = fixed_rows(detail);
     if is_for_people() {
         rows.retain(|(name, value)| !value.is_empty() && !["state", "if unknown"].contains(name));
-        rows.splice(..0, [("headline", headline), ("next step", next_step(key).sentence)]);
+        rows.push(("last attempt", past_time(key.attempt_at_us.max(key.created_at_us), now)));
+        rows.extend([("headline", headline), ("next step", next_step(key).sentence)]);
+        arrange_for_people(&mut rows, &upstream_key_name);
     } else {
         // Scripts may find a row by its number.
         rows.push(("headline", headline));
@@ -184,7 +188,7 @@ fn fixed_rows(detail: &KeyDetail) -> Vec<(&'static str, String)> {
         ("key", key_name(key)),
         ("label", key.label.clone()),
         ("state", state_with_meaning(key)),
-        ("why", key.why().unwrap_or_else(|| why_rejected(detail).to_owned())),
+        ("why", key.why().unwrap_or_else(|| detail.why_rejected().unwrap_or_default().to_owned())),
         ("request", key.request.clone()),
         ("request id", key.request_id.clone()),
         ("upstream key", key.upstream_key.clone()),
@@ -248,24 +252,42 @@ fn future_time(at_us: u64, now_us: u64) -> String {
     format!("{} (in {})", text::time(at_us), text::span(at_us.saturating_sub(now_us)))
 }
 
-/// Why retries got an error, for a key that has no cause to show. Empty if none did.
-fn why_rejected(detail: &KeyDetail) -> &'static str {
-    let key = &detail.summary;
-    let is_resolved = detail.response.as_ref().is_some_and(|response| response.by_operator);
-    // The last two explanations only fit a plain key. An order also rejects requests after its
-    // result, and so does a session, which is recognised by its missing upstream key.
-    let is_plain = !key.is_order && !key.upstream_key.is_empty();
-    if key.observed && key.state == KeyState::Completed && !is_resolved {
-        "The request ran while its rule only observed, so retries cannot get a replay."
-    } else if key.last_status == Some(409) && !is_resolved {
-        "Your service itself answered 409."
-    } else if !is_plain || detail.rejected_retries == 0 {
-        ""
-    } else if key.attempt == 1 && !is_resolved {
-        "Retries were rejected because the first request had not finished yet."
-    } else {
-        "Retries were rejected while the key had no result. The timeline has its attempts."
+/// Begins with the answer, and with what a person can look up in their own records.
+fn arrange_for_people<'a>(rows: &mut [(&'a str, String)], upstream_key_name: &'a str) {
+    const FIRST: [&str; 9] = [
+        "headline",
+        "why",
+        "next step",
+        "request",
+        "label",
+        "client",
+        "last attempt",
+        "request id",
+        "upstream key",
+    ];
+
+    rows.sort_by_key(|(name, _)| {
+        FIRST.iter().position(|first| first == name).unwrap_or(FIRST.len())
+    });
+    if let Some((name, _)) = rows.iter_mut().find(|(name, _)| *name == "upstream key") {
+        *name = upstream_key_name;
     }
+}
+
+/// How to find out whether the request went through. Empty unless the key needs that decision.
+pub(super) fn lookup_advice(key: &KeySummary) -> String {
+    if !key.stuck {
+        return String::new();
+    }
+
+    let mut advice = format!(
+        "\nLook for this request in your service's records, by its label, path, time or request \
+         id. {TRY_A_SUCCESS}\n"
+    );
+    if let Some(label_advice) = key.label_advice() {
+        advice += &format!("{label_advice}\n");
+    }
+    advice
 }
 
 /// What a state means, in few words.

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use latchkey_api::keys::list::{FindKeys, FoundKeys, KeyPage, KeyQuery, PAGE_MAX};
-use latchkey_api::keys::{Cause, KeyDetail, KeyState, KeySummary, is_identity};
+use latchkey_api::keys::{KeyDetail, KeySummary, is_identity};
 use latchkey_api::problem::Code;
 
 use super::deprecated::KeyFlags;
+use super::filters::Filters;
 use super::{deprecated, key_table};
-use crate::commands::shared::arguments::{named, named_hiding};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::{ApiResponse, Client};
 use crate::commands::shared::terminal;
@@ -31,34 +31,6 @@ pub(super) enum Lookup {
     Part,
     /// Like `Part`, and waits for a request's id that a server has not written to the store yet.
     Patient,
-}
-
-/// Which keys, by what they have in common.
-#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
-pub struct Filters {
-    /// Only keys in this state. For the server's address, use --server
-    #[arg(long, value_name = "STATE", value_parser = named_hiding(|state: KeyState| state == KeyState::Completed))]
-    pub state: Option<KeyState>,
-
-    /// Only keys whose last attempt ended for this reason
-    #[arg(long, value_name = "CAUSE", value_parser = named::<Cause>())]
-    pub cause: Option<Cause>,
-
-    /// Only keys of this rule
-    #[arg(long, value_name = "NAME")]
-    pub rule: Option<String>,
-
-    /// Only keys of this client; '' for anonymous clients
-    #[arg(long, value_name = "NAME")]
-    pub client: Option<String>,
-
-    /// Only keys whose latest request ran on this gateway
-    #[arg(long, value_name = "NAME")]
-    pub gateway: Option<String>,
-
-    /// Only keys older than this, for example 90s, 10m, 2h or 1d
-    #[arg(long, value_name = "TIME")]
-    pub older_than: Option<humantime::Duration>,
 }
 
 /// The keys of a change.
@@ -231,11 +203,11 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Fail
 fn stuck_keys(client: &Client, filters: &Filters) -> Result<Selection, Failure> {
     if *filters == Filters::default() {
         let why = "Name keys, or select stuck ones with --rule, --client, --cause, --gateway, \
-                   --state or --older-than.";
+                   --state, --older-than, --path or --since.";
         return Err(Failure::Usage(why.to_owned()));
     }
 
-    let page = all(client, KeyQuery { stuck: Some(true), ..query(filters) })?.body;
+    let page = all(client, KeyQuery { stuck: Some(true), ..filters.query() })?.body;
     if page.more || page.total > page.keys.len() {
         print_aside("These are not all keys that match. Repeat the command for the others.\n");
     }
@@ -252,13 +224,6 @@ pub(super) fn identity_of(
     let which = Which { keys: vec![name.to_owned()], filters, deprecated: KeyFlags::default() };
     let key = selected(client, &which)?.keys.pop();
     Ok(key.map(|key| key.identity).unwrap_or_default())
-}
-
-/// What `filters` say to the server.
-pub(super) fn query(filters: &Filters) -> KeyQuery {
-    let Filters { state, cause, rule, client, gateway, older_than } = filters.clone();
-    let age_min_s = older_than.map(|time| time.as_secs());
-    KeyQuery { state, cause, rule, client, gateway, age_min_s, ..KeyQuery::default() }
 }
 
 fn not_found(name: &str) -> Failure {
@@ -278,7 +243,7 @@ pub(super) fn selected_or_asked_about(
 ) -> Result<Vec<KeySummary>, Failure> {
     let mut keys = selected(client, which)?.keys;
     if which.keys.is_empty() && which.deprecated.client_key.is_none() {
-        let asked_about = KeyQuery { asking: Some(true), ..query(&which.filters) };
+        let asked_about = KeyQuery { asking: Some(true), ..which.filters.query() };
         keys.extend(all(client, asked_about)?.body.keys);
     }
     Ok(keys)

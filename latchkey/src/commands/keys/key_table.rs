@@ -1,6 +1,6 @@
 //! Prints keys as a table, for the commands of `latchkey keys`.
 //!
-//! At a terminal, a key shows its *headline* (whether it was paid) and the next step. In a pipe, it
+//! At a terminal, a key shows its *headline* (whether it went through) and the next step. In a pipe, it
 //! shows its state, as scripts expect. `word(a, b)` chooses between the two.
 
 use latchkey_api::Open;

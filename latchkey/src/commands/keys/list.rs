@@ -5,9 +5,9 @@ use latchkey_api::keys::KeyState;
 use latchkey_api::keys::list::{KeyPage, KeyQuery, SortBy};
 
 use super::deprecated::ListFlags;
-use super::find;
-use super::find::Filters;
+use super::filters::{Filters, StatusFilter};
 use super::key_table::table;
+use super::{find, groups};
 use crate::commands::shared::arguments::{Watched, named};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::{ApiResponse, Client};
@@ -23,6 +23,10 @@ pub struct ListArguments {
     /// Which.
     #[command(flatten)]
     pub filters: Filters,
+
+    /// With which status.
+    #[command(flatten)]
+    pub status: StatusFilter,
 
     /// Only keys that need you: lost, exhausted, held, or running for too long
     #[arg(long)]
@@ -71,7 +75,7 @@ pub struct ListArguments {
 
 pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.watched.server)?;
-    let filters = find::query(&arguments.filters);
+    let filters = arguments.filters.with_status(&arguments.status).query();
     let query = KeyQuery {
         stuck: arguments.stuck.then_some(true),
         needs_approval: arguments.needs_approval.then_some(true),
@@ -86,8 +90,11 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
         ..filters
     };
 
-    let ApiResponse { text, body: page } =
-        if arguments.all { find::all(&client, query)? } else { client.get("/keys", &query)? };
+    let ApiResponse { text, body: page } = if arguments.all {
+        find::all(&client, query.clone())?
+    } else {
+        client.get("/keys", &query)?
+    };
     if arguments.watched.server.json {
         print_json(&text);
     } else {
@@ -108,6 +115,10 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
         print_aside(&more(&page, number, limit));
     } else if let Some(next) = &page.next {
         print_aside(&format!("More: --cursor {}\n", text::shown(next)));
+    }
+
+    if arguments.stuck && page.total > 1 && !arguments.watched.server.json {
+        print_aside(&groups::of_list(&page, &query));
     }
     Ok(())
 }

@@ -10,7 +10,9 @@ mod delete;
 mod deprecated;
 mod details;
 mod end_proposal;
+mod filters;
 mod find;
+mod groups;
 mod keep;
 mod key_table;
 mod list;
@@ -41,8 +43,9 @@ pub enum KeysCommand {
 
     /// Let the next retry run
     ///
-    /// Name keys, or select stuck ones with --rule, --cause and other filters. --force releases a key even
-    /// if its request is still running: the service may then process both.
+    /// Name keys, or select stuck ones with --path, --status, --since and other filters. `keys list --stuck`
+    /// prints the filters of each group. --force releases a key even if its request is still running: the
+    /// service may then process both.
     #[command(after_long_help = SERVER_HELP)]
     Release(Box<release::ReleaseArguments>),
 

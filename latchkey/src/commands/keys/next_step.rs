@@ -1,5 +1,5 @@
 //! The advice that `latchkey keys` prints for a key: what the operator should do next. At a
-//! terminal, this advice and the *headline* (whether it was paid, such as Succeeded or Unknown)
+//! terminal, this advice and the *headline* (whether it went through, such as Succeeded or Unknown)
 //! replace the key's state.
 
 use latchkey_api::keys::{Headline, KeyState, KeySummary};
@@ -41,9 +41,13 @@ pub(super) fn next_step(key: &KeySummary) -> NextStep {
         Some(KeyState::Lost | KeyState::Held | KeyState::Exhausted) => (
             "Needs decision",
             &*format!(
-                "Look it up at your provider. If it went through, run \
+                "Look it up in your service. If it went through, run \
                  `latchkey keys resolve {id}`. If not, run `latchkey keys release {id}`."
             ),
+        ),
+        Some(KeyState::Completed) if is_unclear && key.is_plain() => (
+            "Check the service",
+            "Look it up in your service if you need to know. Retries get the stored result.",
         ),
         Some(KeyState::Completed) if is_unclear => (
             "Ask your provider",

@@ -4,7 +4,8 @@
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
 
-use super::change::{Overrides, Wanted, change_keys};
+use super::change::{Overrides, Wanted, change_keys, dry_run};
+use super::filters::StatusFilter;
 use super::find::Which;
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
@@ -15,6 +16,14 @@ pub struct ReleaseArguments {
     /// The keys to change.
     #[command(flatten)]
     pub which: Which,
+
+    /// With which status.
+    #[command(flatten)]
+    pub status: StatusFilter,
+
+    /// Show the keys and their groups, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
 
     /// Release even if a request is running: the service may process both
     #[arg(long)]
@@ -30,6 +39,12 @@ pub struct ReleaseArguments {
 }
 
 pub(super) fn run(arguments: &ReleaseArguments) -> Result<(), Failure> {
-    let ReleaseArguments { which, force, overrides, change } = arguments;
-    change_keys(which, change, &Wanted::new(KeyAction::Release, *force, overrides), "")
+    let filters = arguments.which.filters.with_status(&arguments.status);
+    let which = Which { filters, ..arguments.which.clone() };
+    let wanted = Wanted::new(KeyAction::Release, arguments.force, &arguments.overrides);
+
+    if arguments.dry_run {
+        return dry_run(&which, &arguments.change, &wanted);
+    }
+    change_keys(&which, &arguments.change, &wanted, "")
 }

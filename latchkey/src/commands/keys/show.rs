@@ -9,7 +9,7 @@ use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::terminal;
-use crate::output::{is_for_people, print, print_json};
+use crate::output::{is_for_people, print, print_aside, print_json};
 
 /// The arguments of `keys show`.
 #[derive(Args, Debug)]
@@ -49,10 +49,14 @@ pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
 
     if arguments.server.json {
         print_json(&response.text);
-    } else if arguments.all_tries {
+        return Ok(());
+    }
+
+    if arguments.all_tries {
         print(&details::with_tries(&response.body, usize::MAX));
     } else {
         print(&details::all(&response.body));
     }
+    print_aside(&details::lookup_advice(&response.body.summary));
     Ok(())
 }

@@ -6,12 +6,12 @@ use clap::Args;
 use latchkey_api::keys::stored_errors::{
     ReplayedErrorList, Rerun, RerunPreview, RerunResult, StoredErrors, WARNING,
 };
-use latchkey_core::time::SECOND_US;
 
+use super::filters::EndpointFilters;
 use crate::commands::shared::arguments::{ChangeArguments, Watched};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
-use crate::commands::shared::since::time_us;
+use crate::commands::shared::since::{time_us, until_us};
 use crate::commands::shared::table::Table;
 use crate::commands::shared::terminal;
 use crate::output::{print, print_aside, print_json};
@@ -36,12 +36,20 @@ pub struct RerunArguments {
     #[arg(long, value_name = "NAME")]
     pub namespace: Option<String>,
 
+    /// Only keys of this client; '' for anonymous clients
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// Which endpoint.
+    #[command(flatten)]
+    pub endpoint: EndpointFilters,
+
     /// Only responses stored since then: a time in UTC such as 2026-05-04T14:00:00Z, or an age such as 2h
     #[arg(long, value_name = "TIME", value_parser = time_us)]
     pub since: Option<u64>,
 
     /// Only responses stored until then, written like --since
-    #[arg(long, value_name = "TIME", value_parser = time_us)]
+    #[arg(long, value_name = "TIME", value_parser = until_us)]
     pub until: Option<u64>,
 
     /// Show the preview, and change nothing
@@ -136,8 +144,10 @@ fn selection(arguments: &RerunArguments) -> StoredErrors {
         namespace: arguments.namespace.clone(),
         location: arguments.location.clone(),
         from_us: arguments.since,
-        // Times are shown in whole seconds, so the last second counts in full.
-        until_us: arguments.until.map(|until_us| until_us - until_us % SECOND_US + SECOND_US - 1),
+        until_us: arguments.until,
+        client: arguments.client.clone(),
+        method: arguments.endpoint.method.clone(),
+        path: arguments.endpoint.path.clone(),
         after: None,
     }
 }
@@ -165,6 +175,8 @@ fn lines(sentences: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::time::SECOND_US;
+
     use super::*;
 
     #[test]

@@ -4,6 +4,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use latchkey_api::statistics::HISTORY_MINUTES;
+use latchkey_core::time::SECOND_US;
 
 /// The server keeps rejected keys and outages for a day.
 const MINUTES_MAX: u64 = 1440;
@@ -17,6 +18,13 @@ pub(crate) fn time_us(given: &str) -> Result<u64, &'static str> {
     };
     let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     u64::try_from(since_epoch.as_micros()).map_err(|_| invalid)
+}
+
+/// The same for the end of a period. Times are shown in whole seconds, so the last second counts in
+/// full.
+pub(crate) fn until_us(given: &str) -> Result<u64, &'static str> {
+    let at_us = time_us(given)?;
+    Ok(at_us - at_us % SECOND_US + SECOND_US - 1)
 }
 
 /// How many minutes reach back to a time or an age within the last day.

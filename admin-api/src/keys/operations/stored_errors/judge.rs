@@ -7,6 +7,7 @@
 //! the same order. `core` has these rules, and this file reads what they need.
 
 use futures_util::StreamExt as _;
+use latchkey_api::keys::endpoint::RequestLine;
 use latchkey_api::keys::operations::SeenKey;
 use latchkey_api::keys::stored_errors::{
     LOCATION_BYTES_MAX, SkipReason, SkippedKeys, StoredErrors,
@@ -25,6 +26,7 @@ use crate::auth::Actor;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::READ_AT_ONCE;
 use crate::keys::doubts::{Search, other_keys};
+use crate::keys::list::check_period;
 use crate::keys::operations::Target;
 use crate::keys::operations::command::late;
 use crate::keys::secret::response_cipher;
@@ -35,6 +37,9 @@ pub(super) struct Criteria {
     pub(super) selection: Selection,
     /// For a redirect: the exact `Location` that marks it as an error, such as `/login`.
     location: Option<String>,
+    client: Option<String>,
+    method: Option<String>,
+    path: Option<String>,
 }
 
 /// What may happen to one key.
@@ -57,6 +62,8 @@ pub(super) struct QualifiedKey {
 impl Criteria {
     pub(super) fn new(errors: &StoredErrors) -> ApiResult<Self> {
         check_status_and_location(errors.status, errors.location.as_deref())?;
+        check_period(errors.from_us, errors.until_us)?;
+
         let selection = Selection {
             namespace: errors.namespace.clone(),
             rule: errors.rule.clone(),
@@ -64,12 +71,20 @@ impl Criteria {
             from: StoreTime(errors.from_us.unwrap_or(0)),
             until: StoreTime(errors.until_us.unwrap_or(u64::MAX)),
         };
-        if selection.from > selection.until {
-            return Err(ApiError::unprocessable(
-                "The time ends before it begins. Swap both times.",
-            ));
-        }
-        Ok(Self { selection, location: errors.location.clone() })
+        Ok(Self {
+            selection,
+            location: errors.location.clone(),
+            client: errors.client.clone(),
+            method: errors.method.clone(),
+            path: errors.path.clone(),
+        })
+    }
+
+    fn selects(&self, record: &Record) -> bool {
+        let request = RequestLine::parse(&record.subject.request);
+        self.selection.has(record)
+            && self.client.as_ref().is_none_or(|client| record.subject.client == *client)
+            && request.matches(self.method.as_deref(), self.path.as_deref())
     }
 
     /// The verdicts for these keys, in their order.
@@ -119,7 +134,7 @@ impl Criteria {
         record: &Record,
     ) -> ApiResult<RerunVerdict> {
         let subject = &record.subject;
-        if !actor.sees().has(&subject.namespace) || !self.selection.has(record) {
+        if !actor.sees().has(&subject.namespace) || !self.selects(record) {
             return Ok(RerunVerdict::NotSelected);
         }
         if !actor.changes().has(&subject.namespace) {
@@ -223,6 +238,9 @@ pub(super) fn count_skipped(skipped: &mut Vec<SkippedKeys>, reason: SkipReason) 
 /// What the audit log says about the selection.
 pub(super) fn description(errors: &StoredErrors) -> String {
     let mut parts = vec![format!("stored status {} of rule {}", errors.status, errors.rule)];
+    parts.extend(errors.client.iter().map(|client| format!("client {client}")));
+    parts.extend(errors.method.iter().map(|method| format!("method {method}")));
+    parts.extend(errors.path.iter().map(|path| format!("path {path}")));
     parts.extend(errors.location.iter().map(|location| format!("Location {location}")));
     parts.extend(errors.from_us.map(|at_us| format!("from {}", time_text::rfc3339(at_us))));
     parts.extend(errors.until_us.map(|at_us| format!("until {}", time_text::rfc3339(at_us))));

@@ -1,0 +1,24 @@
+//! What an operator is told about finding a request in their own records, before they decide its
+//! key. The dashboard and the command line share these texts.
+
+use super::summary::KeySummary;
+
+/// The name of the upstream key for people. An unchanged service often does not record it.
+pub const UPSTREAM_KEY_LABEL: &str = "Key that your service got";
+
+/// A search for a value that the service never records finds nothing, also for a request that ran.
+pub const TRY_A_SUCCESS: &str = "If you find nothing, try the same search for a request that \
+    succeeded. If you cannot find that one either, the search proves nothing, so do not release the \
+    key.";
+
+const GET_A_LABEL: &str = "This key has no label. For future requests, give the rule a value that \
+    you can find in your own records, as in `\"label\": \"body:reference\"`. Add \
+    `\"label_repeats\": true`, unless that value names exactly one operation.";
+
+impl KeySummary {
+    /// How to get a label, if this key lacks one. Orders and sessions have names of their own.
+    #[must_use]
+    pub fn label_advice(&self) -> Option<&'static str> {
+        (self.is_plain() && self.label.is_empty()).then_some(GET_A_LABEL)
+    }
+}

@@ -1,0 +1,51 @@
+//! Prints groups of stuck keys: under a list, with the flags that select each group, and before a
+//! change.
+
+use latchkey_api::keys::KeySummary;
+use latchkey_api::keys::list::{KeyPage, KeyQuery};
+use latchkey_api::keys::stuck_groups::{EARLIER_UNKNOWN, StuckGroup, stuck_groups};
+
+use crate::text;
+
+/// The groups of a list, each with the command that previews its release. `query` is the list's.
+pub(super) fn of_list(page: &KeyPage, query: &KeyQuery) -> String {
+    if page.stuck_groups.is_empty() {
+        return String::new();
+    }
+
+    let mut output = "\nGroups of stuck keys:\n".to_owned();
+    for group in &page.stuck_groups {
+        let flags = group.query(query).filter_flags(text::time);
+        output += &describe(group, page.now_us);
+        output += &format!("  latchkey keys release --dry-run{}\n", text::shown(&flags));
+    }
+
+    if let Some(missing) = page.missing_from_groups() {
+        output += &format!("{missing}\n");
+    }
+    output
+}
+
+/// All groups among the `keys` of a change.
+pub(super) fn of_selection(keys: &[KeySummary], now_us: u64) -> String {
+    let groups = stuck_groups(keys);
+    let heading = match groups.len() {
+        0 => return String::new(),
+        1 => "\nThe stuck keys are one group:\n".to_owned(),
+        number => format!("\nThe stuck keys are {number} groups. Check each of them:\n"),
+    };
+
+    let described: String = groups.iter().map(|group| describe(group, now_us)).collect();
+    heading + &described
+}
+
+fn describe(group: &StuckGroup, now_us: u64) -> String {
+    let mut output = format!("{}\n", text::shown(&group.title(text::time)));
+    if group.earlier_unknown {
+        output += &format!("  {EARLIER_UNKNOWN}\n");
+    }
+    if let Some(waiting) = group.waiting(now_us) {
+        output += &format!("  {waiting}\n");
+    }
+    output
+}
