@@ -109,15 +109,13 @@ impl Reason {
     pub const fn explained(self) -> (&'static str, &'static str) {
         match self {
             Self::Method => {
-                ("another method", "If these requests are payments, add their method to the rule.")
+                ("another method", "To guard these requests, add their method to the rule.")
             }
             Self::Host => (
                 "another host",
-                "If these requests are payments, add their host to the rule's `match.hosts`.",
+                "To guard these requests, add their host to the rule's `match.hosts`.",
             ),
-            Self::Path => {
-                ("another path", "If these requests are payments, add their path to the rule.")
-            }
+            Self::Path => ("another path", "To guard these requests, add their path to the rule."),
             Self::Condition => (
                 "the condition does not fit",
                 "Compare the rule's `match.when` with what clients send now.",
