@@ -146,14 +146,15 @@ fn is_fixed_segment(segment: &str, secrets: &Secrets) -> bool {
 pub(crate) fn without_typed(path: &str, typed: &Typed) -> String {
     // If even the first segment looks like a proper name, as in `/Checkout/Confirm`, the site
     // writes all paths that way. They stay, although a form may have sent `Confirm` as its button.
-    let has_lower_case = path.split('/').nth(1).is_some_and(is_identifier);
+    let first_segment = path.split('/').nth(1);
+    let proper_names_stand_out = first_segment.is_some_and(is_identifier);
 
     let mut segments = Vec::new();
     let mut previous = "";
     for segment in path.split('/') {
         let text = decoded(segment);
-        let is_typed = has_lower_case && !is_identifier(&text) && typed.is_in(&text);
-        let is_id = is_typed || has_any(previous, "customers users members");
+        let is_typed = proper_names_stand_out && !is_identifier(&text) && typed.is_in(&text);
+        let is_id = is_typed || has_any(previous, &["customers", "users", "members"]);
         segments.push(if is_id { "{id}" } else { segment });
         previous = segment;
     }
@@ -171,18 +172,30 @@ pub(crate) fn reads_like_words(text: &str) -> bool {
 /// Extends `is_words`, the filter's own test for a name that is no id, to words such as `v10`,
 /// `3ds`, `step2` and `FAILED`.
 fn reads_like_one_word(word: &str) -> bool {
-    match word.as_bytes() {
-        [b'v', b'1'..=b'9', b'0'..=b'9'] | b"3ds" | b"3ds2" | b"3DS" => true,
-        [start @ .., b'a'..=b'z', b'0'..=b'9'] if start.len() > 2 => is_words(start),
-        bytes if bytes.iter().all(u8::is_ascii_uppercase) => is_words(&bytes.to_ascii_lowercase()),
-        bytes if bytes.iter().any(u8::is_ascii_digit) => is_words(bytes),
-        // Also accept a word without inner capitals that `is_words` would refuse: German has longer
-        // words, and Russian has other letters.
-        bytes if bytes.len() <= WORD_BYTES_MAX && !word.chars().skip(2).any(char::is_uppercase) => {
-            true
-        }
-        bytes => is_words(bytes),
+    let bytes = word.as_bytes();
+    let is_two_digit_version = matches!(bytes, [b'v', b'1'..=b'9', b'0'..=b'9']);
+    let is_3d_secure = matches!(word, "3ds" | "3ds2" | "3DS");
+    if is_two_digit_version || is_3d_secure {
+        return true;
     }
+
+    // A numbered word ends with a small letter and one digit. For `step2`, `start` is `ste`.
+    if let [start @ .., b'a'..=b'z', b'0'..=b'9'] = bytes
+        && start.len() > 2
+    {
+        return is_words(start);
+    }
+    if bytes.iter().all(u8::is_ascii_uppercase) {
+        return is_words(&bytes.to_ascii_lowercase());
+    }
+    if bytes.iter().any(u8::is_ascii_digit) || bytes.len() > WORD_BYTES_MAX {
+        return is_words(bytes);
+    }
+
+    // `is_words` refuses many real words: German has longer ones, and Russian has other letters. So
+    // accept any word with capitals only among its first two letters, such as `Karte` or `iPhone`.
+    let has_later_capital = word.chars().skip(2).any(char::is_uppercase);
+    !has_later_capital || is_words(bytes)
 }
 
 /// Whether a programmer may have chosen `text`, as `pay`, `PlaceOrder` or `Invoice.pay`. A buyer
@@ -197,5 +210,9 @@ pub(crate) fn is_identifier(text: &str) -> bool {
 /// Whether `value` is safe to print as a programmer's word. A buyer's town in lower case looks like
 /// one too, so the name of its `part` must not suggest an address or a person.
 pub(crate) fn is_public(part: &str, value: &str) -> bool {
-    is_identifier(value) && !has_any(part, "addr billing shipping city town street first last user")
+    is_identifier(value)
+        && !has_any(
+            part,
+            &["addr", "billing", "shipping", "city", "town", "street", "first", "last", "user"],
+        )
 }

@@ -175,11 +175,10 @@ pub(crate) fn is_standard_header(part: &str) -> bool {
     header == "te" || STANDARD_HEADERS.split(' ').any(|start| header.starts_with(start))
 }
 
-/// Whether `text` contains one of the `words`, in any case. `words` is a list in lower case, with
-/// spaces between its entries.
-pub(crate) fn has_any(text: &str, words: &str) -> bool {
+/// Whether `text`, in any case, contains one of the `words`, which must be in lower case.
+pub(crate) fn has_any(text: &str, words: &[&str]) -> bool {
     let text = text.to_ascii_lowercase();
-    words.split(' ').any(|word| text.contains(word))
+    words.iter().any(|word| text.contains(word))
 }
 
 /// `id` for `body:order.id`.

@@ -16,9 +16,12 @@ use crate::secrets::{Typed, is_secret_part};
 
 // These words only add evidence. Without them, a decline in any language still shows in its status,
 // its redirect, or its outermost fields.
-const RESULT_NAMES: &str =
-    "status state result response outcome error success paid approved typename";
-pub(crate) const FAILURE_WORDS: &str = "declin refus reject fail denied error insufficient";
+const RESULT_NAMES: &[&str] = &[
+    "status", "state", "result", "response", "outcome", "error", "success", "paid", "approved",
+    "typename",
+];
+pub(crate) const FAILURE_WORDS: &[&str] =
+    &["declin", "refus", "reject", "fail", "denied", "error", "insufficient"];
 
 /// Bounds the memory for each request of a recording.
 const FEATURES_MAX: usize = 64;
@@ -55,7 +58,7 @@ impl ResponseKind {
         // A page has no fields, so compare which words of failure it contains.
         if !call.response.0.keys().any(|part| part.starts_with("body:")) {
             let page = String::from_utf8_lossy(exchange.response.bytes());
-            let words = FAILURE_WORDS.split(' ').filter(|word| has_any(&page, word));
+            let words = FAILURE_WORDS.iter().copied().filter(|word| has_any(&page, &[*word]));
             kind.features.insert("body".to_owned(), words.collect());
         }
         kind
@@ -95,7 +98,7 @@ fn feature(part: &str, value: &str, call: &Call, typed: &Typed) -> Option<String
         "status" => Some(value.to_owned()),
         "header:location" => Some(url_words(value, call)),
         _ if !part.starts_with("body:") => None,
-        _ if has_any(last_name(part), "redirect") => Some(url_words(value, call)),
+        _ if has_any(last_name(part), &["redirect"]) => Some(url_words(value, call)),
         _ if is_result(part, value) => Some(value.to_owned()),
         _ if is_outermost && is_word && !typed.is_in(value) => Some(value.to_owned()),
         _ if is_outermost || has_any(part, FAILURE_WORDS) => Some(PRESENCE_ONLY.to_owned()),
@@ -106,7 +109,7 @@ fn feature(part: &str, value: &str, call: &Call, typed: &Typed) -> Option<String
 /// Whether a field says that it is a result, such as `"state": "Declined"` or
 /// `"response_code": 20051`.
 pub(crate) fn is_result(part: &str, value: &str) -> bool {
-    if is_secret_part(part) || has_any(part, "addr billing shipping") {
+    if is_secret_part(part) || has_any(part, &["addr", "billing", "shipping"]) {
         return false;
     }
 
@@ -119,8 +122,8 @@ pub(crate) fn is_result(part: &str, value: &str) -> bool {
     // The value is no word, so it may be a numeric code. It may also be an order's number, so the
     // longer it is, the more the name must say: `code` for three digits, `response_code` for more.
     match value.len() {
-        1..=3 => has_any(name, "code status error success"),
-        4..=24 => is_named && has_any(name, "code"),
+        1..=3 => has_any(name, &["code", "status", "error", "success"]),
+        4..=24 => is_named && has_any(name, &["code"]),
         _ => false,
     }
 }

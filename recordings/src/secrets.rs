@@ -13,8 +13,24 @@ use crate::parts::{COMPARED_PARTS_MAX, Parts, decoded, has_any, last_name};
 pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// Further words in the names of secret parts. A rule's notion of a credential is narrower.
-const SECRET_NAMES: &str =
-    "jwt holder ccv token sess secret passw pwd auth signature nonce card cvc cvv security iban";
+const SECRET_NAMES: &[&str] = &[
+    "jwt",
+    "holder",
+    "ccv",
+    "token",
+    "sess",
+    "secret",
+    "passw",
+    "pwd",
+    "auth",
+    "signature",
+    "nonce",
+    "card",
+    "cvc",
+    "cvv",
+    "security",
+    "iban",
+];
 
 /// A shorter value is a flag or a language, and would hide every text that happens to contain it.
 const SECRET_BYTES_MIN: usize = 8;

@@ -139,7 +139,7 @@ fn is_recorded(part: &str, sample: &Sample) -> bool {
 /// Whether a part says how its request has ended, and so is no detail of the buyer.
 fn is_about_outcome(name: &str, value: &Value) -> bool {
     let text = value.as_str().unwrap_or_default();
-    let is_region = has_any(name, "state") && text.starts_with(char::is_uppercase);
+    let is_region = has_any(name, &["state"]) && text.starts_with(char::is_uppercase);
     let is_outcome = (is_result(name, text) && !is_region) || has_any(text, FAILURE_WORDS);
     is_outcome || value.is_boolean() || name == "header:location"
 }

@@ -23,18 +23,14 @@ impl Findings {
     pub(super) fn stopped_steps(&mut self, rules: &Rules<'_>, steps: &[Step]) {
         // For each key, order and session: the request that ran last.
         let mut last_runs = BTreeMap::<&str, &Step>::new();
-        // The entries that seem to be the good card: they follow an unpaid request for the same
-        // key, order or session, and do not read like a failure themselves.
-        let mut good_cards = BTreeSet::new();
+        let mut good_card_entries = BTreeSet::new();
         let last_guarded = steps.iter().rfind(|step| step.is_guarded()).map(|step| step.entry);
 
         for step in steps.iter().filter(|step| step.result != ClientResult::Unguarded) {
             let identity = step.facts.identity.as_deref();
             let earlier = identity.and_then(|identity| last_runs.get(identity).copied());
-            if earlier.is_some_and(|earlier| !earlier.may_have_paid())
-                && !step.facts.response.reads_like_failure
-            {
-                good_cards.insert(step.entry);
+            if earlier.is_some_and(|earlier| seems_good_card(step, earlier)) {
+                good_card_entries.insert(step.entry);
             }
 
             if step.result == ClientResult::Executed {
@@ -43,13 +39,16 @@ impl Findings {
                 {
                     last_runs.insert(identity, step);
                 }
-            } else if let Some(earlier) = earlier
+                continue;
+            }
+
+            if let Some(earlier) = earlier
                 && let Some(rule) = rules.named(step.rule.as_deref())
             {
                 // The last purchase can have another payment method, and thus another address.
                 let may_pay =
                     earlier.facts.action == step.facts.action || last_guarded == Some(step.entry);
-                let buys_again = may_pay && good_cards.contains(&earlier.entry);
+                let buys_again = may_pay && good_card_entries.contains(&earlier.entry);
                 self.stopped_after(rule, earlier, step, buys_again);
             } else {
                 self.stopped_alone(step);
@@ -104,10 +103,7 @@ impl Findings {
             return;
         }
 
-        // Whether `once_per` names a credential, such as a session's cookie, instead of an order.
-        let is_session =
-            rule.once_per.iter().flat_map(|once_per| &once_per.parts).any(Part::is_credential);
-        let instead = if earlier.facts.lacks_response_body && !is_session {
+        let instead = if earlier.facts.lacks_response_body && !is_once_per_session(rule) {
             what += ", whose response lacks its body";
             SAVE_WITH_BODIES
         } else if !earlier.facts.disagreeing_lists.is_empty() {
@@ -118,20 +114,37 @@ impl Findings {
             what += &format!("Their responses differ in {}", list(&differences, LIST_WIDTH));
             "If the earlier response is a decline, add it to `outcomes.declined`. If its request \
              pays nothing, exclude it with `match.when`."
-        } else if !is_same_call {
-            StepStopped.usual_remedy()
-        } else if !earlier.may_have_paid() {
-            "The next card needs a new key. If your client sends the same request for each card, \
-             list the decline under `outcomes.not_done`."
-        } else if is_session {
-            "A session in `once_per` lets each customer buy only once. Put the session into \
-             `one_at_a_time`."
-        } else if rule.once_per.is_some() {
-            "If these are two purchases, let `once_per` name a part that differs between them. If \
-             you clicked twice, record the purchase again."
+        } else if is_same_call {
+            remedy_for_repeated_call(rule, earlier)
         } else {
             StepStopped.usual_remedy()
         };
         self.add(StepStopped, step, &what, Some(instead));
     }
+}
+
+/// Whether `step` seems to be the good card. `earlier` ran last for the same key, order or session.
+fn seems_good_card(step: &Step, earlier: &Step) -> bool {
+    !earlier.may_have_paid() && !step.facts.response.reads_like_failure
+}
+
+/// The advice for a step that is stopped because it is the same call as `earlier`.
+fn remedy_for_repeated_call(rule: &Rule, earlier: &Step) -> &'static str {
+    if !earlier.may_have_paid() {
+        "The next card needs a new key. If your client sends the same request for each card, \
+         list the decline under `outcomes.not_done`."
+    } else if is_once_per_session(rule) {
+        "A session in `once_per` lets each customer buy only once. Put the session into \
+         `one_at_a_time`."
+    } else if rule.once_per.is_some() {
+        "If these are two purchases, let `once_per` name a part that differs between them. If \
+         you clicked twice, record the purchase again."
+    } else {
+        StepStopped.usual_remedy()
+    }
+}
+
+/// Whether `once_per` names a credential, such as a session's cookie, instead of an order.
+fn is_once_per_session(rule: &Rule) -> bool {
+    rule.once_per.iter().flat_map(|once_per| &once_per.parts).any(Part::is_credential)
 }
