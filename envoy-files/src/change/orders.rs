@@ -21,12 +21,13 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
         return;
     }
 
-    let olds = naming::before(&report.old.config, moved);
-    let news = naming::all(&report.new.config, new);
+    let old_namings = naming::before(&report.old.config, moved);
+    let new_namings = naming::all(&report.new.config, new);
+    let finds_current_orders = finds(&new_namings, &old_namings[0]);
     if old.mode == RuleMode::Observe {
         // A rule that observes protects no order, so none can reopen. But it records them, and the
         // new rule covers those earlier orders if it finds them.
-        if old.once_per.is_none() || !finds(&news, &olds[0]) {
+        if old.once_per.is_none() || !finds_current_orders {
             not_covered(to, &moved.example, report);
         }
         return;
@@ -51,8 +52,9 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
             report.add_for(&keys, Lint::OrdersUnguarded, &format!("rules[{to}]"), what, &instead);
         }
         (Some(_), Some(_)) => {
-            if !finds(&news, &olds[0]) {
-                reopened(&changes(&olds[0], &news[0]), keys, moved, to, report);
+            if !finds_current_orders {
+                let changed_fields = changes(&old_namings[0], &new_namings[0]);
+                reopened(&changed_fields, keys, moved, to, report);
             } else if stays_with_namesake(moved, old, new, &report.new.config) {
                 let what = format!(
                     "a new key can pay a paid order again. The earlier orders on this path stay \
@@ -67,10 +69,7 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
                     what,
                     instead,
                 );
-            } else if olds
-                .iter()
-                .any(|earlier| earlier.once_per.is_some() && !finds(&news, earlier))
-            {
+            } else if loses_any_orders(&old_namings, &new_namings) {
                 let what = "orders with an earlier name are no longer found".to_owned();
                 let instead = "keep `previous` and `previous_namespace` until their orders expire. \
                                If you change another field, add its old value to each entry of \
@@ -82,18 +81,26 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
     }
 }
 
+/// Whether orders that were stored under one of the `old` namings are found by none of the `new`.
+fn loses_any_orders(old: &[Previous], new: &[Previous]) -> bool {
+    old.iter().any(|naming| naming.once_per.is_some() && !finds(new, naming))
+}
+
 /// Whether the orders of `old` now belong to another rule than `new`. If `match.when` splits a rule
 /// `pay` without `orders` into `pay` and `refund`, the stored orders stay with `pay`.
 fn stays_with_namesake(moved: &Move, old: &Rule, new: &Rule, config: &Config) -> bool {
-    // `is_foreign_order` needs "POST /path". Cut that from the example's text for messages, which
-    // begins like "`POST host/path`".
-    let target = moved.example.split('`').nth(1).and_then(|target| target.split_once(' '));
-    let request = target.and_then(|(method, host_and_path)| {
-        let (_, path) = host_and_path.split_once('/')?;
-        Some(format!("{method} /{path}"))
-    });
-    old.once_per.as_ref().is_some_and(|once_per| once_per.orders.is_none())
-        && request.is_some_and(|request| config.is_foreign_order(new, &request, &old.name))
+    let Some(request) = method_and_path(&moved.example) else { return false };
+    let has_unnamed_orders =
+        old.once_per.as_ref().is_some_and(|once_per| once_per.orders.is_none());
+    has_unnamed_orders && config.is_foreign_order(new, &request, &old.name)
+}
+
+/// Cuts `POST /path` from an example's text for messages, which begins like "`POST host/path`".
+fn method_and_path(example: &str) -> Option<String> {
+    let quoted = example.split('`').nth(1)?;
+    let (method, host_and_path) = quoted.split_once(' ')?;
+    let (_, path) = host_and_path.split_once('/')?;
+    Some(format!("{method} /{path}"))
 }
 
 /// Notes that the new rule `to` does not know the earlier orders of requests such as `example`.

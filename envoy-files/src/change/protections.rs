@@ -32,31 +32,11 @@ pub(super) fn restore(rule: &Rule, field: &str, value: &Value) -> String {
     format!("give the rule `{}` `{line}`", rule.name)
 }
 
-/// Compares the old rule `from` with the new rule `to`, which gets its requests.
-pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
-    let old = &report.old.config.rules[from];
-    let new = &report.new.config.rules[to];
-    let written = &report.old.written["rules"][from];
-    let outcomes = &report.new.written["rules"][to]["outcomes"];
+/// Reports a weakened setting. It takes the field, its old value, and what can now go wrong.
+type ReportDropped<'a> = dyn FnMut(&str, Value, &str) + 'a;
 
-    if report.old.config.on_unmatched == OnUnmatched::Reject
-        && report.new.config.on_unmatched == OnUnmatched::Pass
-    {
-        let instead = r#"write `"on_unmatched": "reject"` above the rules"#;
-        report.add(
-            Lint::ProtectionDropped,
-            "on_unmatched",
-            "requests without a rule pass",
-            instead,
-        );
-    }
-
-    // Reports a weakened `field`, and advises its old `value`.
-    let mut dropped = |field: &str, value: Value, what: &str| {
-        let instead = restore(new, field, &value);
-        report.add(Lint::ProtectionDropped, &format!("rules[{to}].{field}"), what, &instead);
-    };
-
+/// Compares the settings that matter even if the old rule only observes. `written` is its JSON.
+fn check_settings(old: &Rule, new: &Rule, written: &Value, dropped: &mut ReportDropped<'_>) {
     if old.heeds_loss && !new.heeds_loss {
         dropped("on_store_loss", json!("reject"), "retries run again if the store loses keys");
     }
@@ -81,6 +61,9 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
     if !written["label"].is_null() && new.label.is_empty() && new.once_per.is_none() {
         dropped("label", written["label"].clone(), "duplicates under two keys go unnoticed");
     }
+}
+
+fn check_execute(old: &Rule, new: &Rule, dropped: &mut ReportDropped<'_>) {
     if let Execute::Detached { timeout_ms: old_ms, .. } = old.execute {
         match new.execute {
             Execute::Attached => {
@@ -95,6 +78,34 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
             Execute::Detached { .. } => {}
         }
     }
+}
+
+/// Compares the old rule `from` with the new rule `to`, which gets its requests.
+pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
+    let old = &report.old.config.rules[from];
+    let new = &report.new.config.rules[to];
+    let written = &report.old.written["rules"][from];
+    let new_written = &report.new.written["rules"][to];
+
+    if report.old.config.on_unmatched == OnUnmatched::Reject
+        && report.new.config.on_unmatched == OnUnmatched::Pass
+    {
+        let instead = r#"write `"on_unmatched": "reject"` above the rules"#;
+        report.add(
+            Lint::ProtectionDropped,
+            "on_unmatched",
+            "requests without a rule pass",
+            instead,
+        );
+    }
+
+    let mut dropped = |field: &str, value: Value, what: &str| {
+        let instead = restore(new, field, &value);
+        report.add(Lint::ProtectionDropped, &format!("rules[{to}].{field}"), what, &instead);
+    };
+
+    check_settings(old, new, written, &mut dropped);
+    check_execute(old, new, &mut dropped);
 
     let loses_orders = old.once_per.is_some() && new.once_per.is_none();
     if old.mode == RuleMode::Observe {
@@ -116,20 +127,30 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
         dropped("client.missing", json!("reject"), "callers without a name are let in");
     }
 
+    // A rule with `once_per` keeps its keys longer by default. If it has lost `once_per`, that is
+    // reported already, and restoring it restores the time too.
+    if !loses_orders {
+        check_retention(old, new, &mut dropped);
+    }
+    check_outcomes(&written["outcomes"], &new_written["outcomes"], &mut dropped);
+}
+
+fn check_retention(old: &Rule, new: &Rule, dropped: &mut ReportDropped<'_>) {
     for (field, old_us, new_us) in [
         ("ttl_s", old.terms.ttl_us, new.terms.ttl_us),
         ("held_ttl_s", old.terms.held_ttl_us, new.terms.held_ttl_us),
     ] {
-        // A rule with `once_per` keeps its keys longer by default. If it has lost `once_per`, that
-        // is reported already, and restoring it restores the time too.
-        if new_us < old_us && !loses_orders {
+        if new_us < old_us {
             dropped(field, json!(old_us / 1_000_000), "keys expire sooner, so a late retry runs");
         }
     }
-    // Report each list in `outcomes` that has lost an entry.
+}
+
+/// Reports each list in a rule's `outcomes` that has lost an entry.
+fn check_outcomes(old: &Value, new: &Value, dropped: &mut ReportDropped<'_>) {
     for word in ["succeeded", "pending", "declined", "final", "ambiguous"] {
-        let entries = &written["outcomes"][word];
-        let is_kept = |entry| outcomes[word].as_array().is_some_and(|kept| kept.contains(entry));
+        let entries = &old[word];
+        let is_kept = |entry| new[word].as_array().is_some_and(|kept| kept.contains(entry));
         if !entries.as_array().into_iter().flatten().all(is_kept) {
             dropped(&format!("outcomes.{word}"), entries.clone(), "responses lose their meaning");
         }

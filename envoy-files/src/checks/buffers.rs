@@ -29,40 +29,46 @@ struct Limit {
     bytes: u64,
 }
 
+impl Limit {
+    /// The limit for the rule's requests, whose routes can raise it.
+    fn for_rule(&self, case: &Case<'_>, rule: &Rule) -> u64 {
+        self.bytes.max(raised(case, rule))
+    }
+}
+
+/// The bodies that Envoy may have to hold for a rule.
+#[derive(Clone, Copy)]
+enum Bodies {
+    Requests,
+    /// Requests whose body decides whether the rule matches.
+    Uploads,
+    Responses,
+}
+
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
-    let rules = case.config.rules.iter();
     for limit in limits(case) {
-        let requests = rules.clone().map(|rule| (rule, rule.request_body_max_bytes));
-        report_largest(
-            case,
-            &limit,
-            Lint::BufferTooSmall,
-            "request_body_max_bytes",
-            requests,
-            found,
-        );
+        for bodies in [Bodies::Requests, Bodies::Uploads, Bodies::Responses] {
+            report_largest(case, &limit, bodies, found);
+        }
+    }
+}
 
-        // To choose a rule by the body, the filter waits for up to `BEGINNING_BYTES` of it. An
-        // upload stalls if Envoy holds less.
-        let holds_uploads = |rule: &&Rule| {
-            matches_on_body(rule)
+/// The largest of these `bodies` that the rule allows. `None` if `limit` does not matter for them.
+fn bytes_to_hold(case: &Case<'_>, rule: &Rule, limit: &Limit, bodies: Bodies) -> Option<u32> {
+    match bodies {
+        Bodies::Requests => Some(rule.request_body_max_bytes),
+        Bodies::Uploads => {
+            // To choose a rule by the body, the filter waits for up to `BEGINNING_BYTES` of it. An
+            // upload stalls if Envoy holds less.
+            let can_stall = matches_on_body(rule)
                 && rule.mode == RuleMode::Enforce
-                && limit.bytes.max(raised(case, rule)) < BEGINNING_BYTES as u64
-        };
-        let uploads =
-            rules.clone().filter(holds_uploads).map(|rule| (rule, rule.request_body_max_bytes));
-        report_largest(case, &limit, Lint::UploadStalls, "request_body_max_bytes", uploads, found);
-
-        let attached = rules.clone().filter(|rule| rule.execute == Execute::Attached);
-        let responses = attached.map(|rule| (rule, rule.store.response_body_max_bytes));
-        report_largest(
-            case,
-            &limit,
-            Lint::BufferTooSmallToStore,
-            "store.response_body_max_bytes",
-            responses,
-            found,
-        );
+                && limit.for_rule(case, rule) < BEGINNING_BYTES as u64;
+            can_stall.then_some(rule.request_body_max_bytes)
+        }
+        Bodies::Responses => {
+            let is_attached = rule.execute == Execute::Attached;
+            is_attached.then_some(rule.store.response_body_max_bytes)
+        }
     }
 }
 
@@ -93,19 +99,24 @@ fn limits(case: &Case<'_>) -> Vec<Limit> {
     }
 }
 
-/// Reports the largest body that a rule allows and Envoy's `limit` does not. `held` has each rule
-/// with the value of its `field`, which is the size of the bodies that Envoy must hold for it.
-fn report_largest<'a>(
-    case: &Case<'_>,
-    limit: &Limit,
-    lint: Lint,
-    field: &str,
-    held: impl Iterator<Item = (&'a Rule, u32)>,
-    found: &mut Findings,
-) {
-    let held = held.map(|(rule, bytes)| (limit.bytes.max(raised(case, rule)), u64::from(bytes)));
-    let largest = held.filter(|(allowed, bytes)| allowed <= bytes).max_by_key(|(_, bytes)| *bytes);
-    if let Some((allowed, bytes)) = largest {
+/// Reports the largest of the `bodies` that a rule allows and Envoy's `limit` does not.
+fn report_largest(case: &Case<'_>, limit: &Limit, bodies: Bodies, found: &mut Findings) {
+    let (lint, field) = match bodies {
+        Bodies::Requests => (Lint::BufferTooSmall, "request_body_max_bytes"),
+        Bodies::Uploads => (Lint::UploadStalls, "request_body_max_bytes"),
+        Bodies::Responses => (Lint::BufferTooSmallToStore, "store.response_body_max_bytes"),
+    };
+
+    let mut too_large = Vec::new();
+    for rule in &case.config.rules {
+        let Some(bytes) = bytes_to_hold(case, rule, limit, bodies).map(u64::from) else { continue };
+        let allowed = limit.for_rule(case, rule);
+        if allowed <= bytes {
+            too_large.push((allowed, bytes));
+        }
+    }
+
+    if let Some((allowed, bytes)) = too_large.into_iter().max_by_key(|(_, bytes)| *bytes) {
         let what = format!("{allowed} bytes are not above {field} ({bytes})");
         let instead = format!("{}: {}", limit.field, bytes.saturating_mul(2));
         found.add(lint, case.place(&limit.path), what, instead);

@@ -38,51 +38,60 @@ pub(super) fn plan(
     let ClientName::JwtClaim { payload, claim } = &rule.client.name else { return None };
     // Keep the rule's name for the payload if the user wrote it, or if a provider already uses it.
     // Otherwise take over the name that the providers have.
-    let named = providers.iter().find_map(|(_, node)| node.text(FIELD));
-    let is_chosen = written["client"].get("jwt_payload").is_some()
+    let providers_name = providers.iter().find_map(|(_, node)| node.text(FIELD));
+    let keeps_rules_name = written["client"].get("jwt_payload").is_some()
         || providers.iter().any(|(_, node)| node.text(FIELD) == Some(payload));
-    let name = if is_chosen { payload } else { named.unwrap_or(payload) };
+    let name = if keeps_rules_name { payload } else { providers_name.unwrap_or(payload) };
 
     // The file already has Latchkey, and some provider stores its payload. So the user has decided
     // which tokens name clients, and the other providers stay as they are.
-    if is_chosen && named.is_some() && target.guard.is_some() {
+    if keeps_rules_name && providers_name.is_some() && target.guard.is_some() {
         return None;
     }
 
+    name_payloads(target, &providers, name, claim, plan);
+    (name != payload).then(|| name.to_owned())
+}
+
+/// Lets each provider store its payload as `name`. Refuses if a provider has another name, or if
+/// two issuers could have clients with the same `claim`.
+fn name_payloads(
+    target: &Target<'_>,
+    providers: &[(&str, Node<'_>)],
+    name: &str,
+    claim: &str,
+    plan: &mut Plan,
+) {
     for (provider, node) in providers.iter().filter(|(_, node)| node.text(FIELD) != Some(name)) {
+        if let Some(other) = node.text(FIELD) {
+            let what = format!(
+                "the provider `{provider}` stores its payload as `{other}`, and not as `{name}`"
+            );
+            let instead = format!(
+                "{FIELD}: {name}, or a rule with its own `client.jwt_payload` for each provider"
+            );
+            plan.refuse(Lint::CannotBeAdded, target.place(node.path()), &what, &instead);
+            continue;
+        }
+
         let other_issuer = providers.iter().find(|(_, other)| issuer(other) != issuer(node));
-        let (what, instead) = match (node.text(FIELD), other_issuer) {
-            (Some(other), _) => (
-                format!(
-                    "the provider `{provider}` stores its payload as `{other}`, and not as `{name}`"
-                ),
-                format!(
-                    "{FIELD}: {name}, or a rule with its own `client.jwt_payload` for each provider"
-                ),
-            ),
-            (None, Some((other, _))) => (
-                format!(
-                    "the providers `{provider}` and `{other}` of jwt_authn may each have a client \
-                     with the same `{claim}`, and these would get each other's responses"
-                ),
-                format!(
-                    "a rule with its own paths and `client.realm` for each issuer. If no two \
-                     clients share a `{claim}`, write `{FIELD}: {name}` into each provider"
-                ),
-            ),
-            (None, None) => {
-                plan.change(Change::set(node.path_of(FIELD), name));
-                plan.adjusted.insert(FIELD);
-                continue;
-            }
-        };
-        plan.refuse(Lint::CannotBeAdded, target.place(node.path()), &what, &instead);
-        if node.text(FIELD).is_none() {
+        if let Some((other, _)) = other_issuer {
+            let what = format!(
+                "the providers `{provider}` and `{other}` of jwt_authn may each have a client \
+                 with the same `{claim}`, and these would get each other's responses"
+            );
+            let instead = format!(
+                "a rule with its own paths and `client.realm` for each issuer. If no two \
+                 clients share a `{claim}`, write `{FIELD}: {name}` into each provider"
+            );
+            plan.refuse(Lint::CannotBeAdded, target.place(node.path()), &what, &instead);
             // The other provider would only give the same error again.
             break;
         }
+
+        plan.change(Change::set(node.path_of(FIELD), name));
+        plan.adjusted.insert(FIELD);
     }
-    (name != payload).then(|| name.to_owned())
 }
 
 /// Refuses to add Latchkey if two issuers write their clients' names into `header`, unless the file

@@ -21,7 +21,10 @@ use crate::edit::Change;
 use crate::input::{Document, InputError};
 use crate::lint::RESTART;
 use crate::read::Route;
-use crate::rules::{execute_cluster, is_direct, with_waits};
+use crate::rules::{execute_cluster, fit_waits_to_timeouts, is_direct};
+
+/// The value of a route's `timeout` that turns it off.
+const NO_TIMEOUT_MS: u64 = 0;
 
 /// How a rule executes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,34 +64,16 @@ pub(super) fn plan(
     let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
     let modes = choose_all(target, &reaches, request)?;
     let listener = listener(target, &modes, &reaches, kept, plan)?;
-    let name = listener.as_ref().map(|listener| listener.name.clone()).unwrap_or_default();
+    // Without a listener, no rule has the mode that needs its name.
+    let listener_name = listener.as_ref().map(|listener| listener.name.clone()).unwrap_or_default();
 
     for (index, rule) in all.iter().enumerate() {
         let mode = &modes[index];
         let reach = &reaches[index];
         let written_rule = &written["rules"][index];
 
-        let mut execute = execute(mode, &name, &written_rule["execute"]);
-        // The rule has been direct so far, and Envoy's logs or counters miss direct calls.
-        if is_direct(rule) && inner::is_monitored(target, reach) {
-            if *mode != Mode::Direct {
-                plan.gains.insert(inner::GAIN);
-            } else if direct::is_chosen(target, rule, request) {
-                // An explicit `mode` tells later runs that the user has chosen `direct`.
-                execute["mode"] = "detached".into();
-            } else {
-                explain_unmonitored(rule, plan);
-            }
-        }
-
-        if *mode != Mode::Attached {
-            for obstacle in obstacles::of_reach(target, reach) {
-                obstacle.refuse(target, plan);
-            }
-            fit_timeout(target, rule, reach, &mut execute, plan);
-        } else if !rule.key.is_session {
-            plan.explain("In attached mode, a client that hangs up leaves a stuck key.".to_owned());
-        }
+        let mut execute = execute(mode, &listener_name, &written_rule["execute"]);
+        plan_execute(target, request, rule, reach, mode, &mut execute, plan);
         changes.push(Change::set(format!("rules[{index}].execute"), execute));
 
         if let Some(payload) = jwt::plan(target, rule, reach, written_rule, plan) {
@@ -113,6 +98,38 @@ pub(super) fn plan(
         add_listener(target, listener, plan);
     }
     Ok(())
+}
+
+/// Completes a rule's new `execute`, and adds to `plan` what its `mode` gains, loses or cannot do.
+fn plan_execute(
+    target: &Target<'_>,
+    request: &IntoRequest,
+    rule: &Rule,
+    reach: &Reach<'_>,
+    mode: &Mode,
+    execute: &mut Value,
+    plan: &mut Plan,
+) {
+    // The rule has been direct so far, and Envoy's logs or counters miss direct calls.
+    if is_direct(rule) && inner::is_monitored(target, reach) {
+        if *mode != Mode::Direct {
+            plan.gains.insert(inner::GAIN);
+        } else if direct::is_chosen(target, rule, request) {
+            // An explicit `mode` tells later runs that the user has chosen `direct`.
+            execute["mode"] = "detached".into();
+        } else {
+            explain_unmonitored(rule, plan);
+        }
+    }
+
+    if *mode != Mode::Attached {
+        for obstacle in obstacles::of_reach(target, reach) {
+            obstacle.refuse(target, plan);
+        }
+        fit_timeout(target, rule, reach, execute, plan);
+    } else if !rule.key.is_session {
+        plan.explain("In attached mode, a client that hangs up leaves a stuck key.".to_owned());
+    }
 }
 
 fn explain_unmonitored(rule: &Rule, plan: &mut Plan) {
@@ -170,7 +187,7 @@ fn final_rules(
     }
 
     let changed = rules::changed(&target.rules, &changes)?;
-    let rules = with_waits(&target.config, &changed)?;
+    let rules = fit_waits_to_timeouts(&target.config, &changed)?;
     if rules.text != changed.text {
         plan.gains.insert("retries that wait as long as the timeout");
     }
@@ -347,21 +364,19 @@ fn fit_timeout(
         .routes
         .iter()
         .filter_map(|route| Some((route.node.milliseconds("route.timeout")?, route)));
-    // A timeout of 0 means no timeout. It ranks just above the rule's own, so a route with a longer
-    // real timeout still wins.
-    let longest = timeouts.max_by_key(|(ms, _)| if *ms == 0 { rule_ms + 1 } else { *ms });
-    let Some((route_ms, route)) = longest.filter(|(ms, _)| *ms == 0 || *ms > rule_ms) else {
-        return;
-    };
+    // `NO_TIMEOUT_MS` ranks just above the rule's timeout, so a longer real timeout still wins.
+    let longest =
+        timeouts.max_by_key(|(ms, _)| if *ms == NO_TIMEOUT_MS { rule_ms + 1 } else { *ms });
+    let Some((route_ms, route)) = longest else { return };
 
-    if route_ms == 0 {
+    if route_ms == NO_TIMEOUT_MS {
         plan.explain(format!(
             "The route in {} has no timeout, but the rule `{}` needs one, and waits {rule_ms} ms. \
              If a payment can take longer, raise the rule's `execute.timeout_ms`.",
             target.line(&route.node.path_of("route.timeout")),
             rule.name
         ));
-    } else if written_ms.is_none() {
+    } else if route_ms > rule_ms && written_ms.is_none() {
         // `latchkey check` warns about a written timeout that is too short.
         execute["timeout_ms"] = route_ms.min(EXECUTE_TIMEOUT_MAX_MS.into()).into();
     }

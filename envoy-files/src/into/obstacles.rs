@@ -72,14 +72,23 @@ impl Obstacle {
 
 /// Whether we can tell which routes a rule's requests take. If not, this adds a refusal to `plan`.
 pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
-    let manager = target.manager;
-    if let Some(field) = filters::unknown_routes(manager) {
+    lists_routes(target, plan) && ends_with_router(target, plan) && knows_paths(target, plan)
+}
+
+/// Whether the routes are in this file. If not, this adds a refusal to `plan`.
+fn lists_routes(target: &Target<'_>, plan: &mut Plan) -> bool {
+    if let Some(field) = filters::unknown_routes(target.manager) {
         let name = field.path().rsplit('.').next().unwrap_or_default();
         let what = format!("the routes come from `{name}`, and not from a list in this file");
         plan.refuse(Lint::CannotBeAdded, target.place(field.path()), &what, DYNAMIC);
         return false;
     }
+    true
+}
 
+/// Whether the last filter is Envoy's router. If not, this adds a refusal to `plan`.
+fn ends_with_router(target: &Target<'_>, plan: &mut Plan) -> bool {
+    let manager = target.manager;
     if !manager.filters.last().is_some_and(|filter| filter.is_router()) {
         let place = target.place(&manager.node.path_of("http_filters"));
         let lacks_type = manager
@@ -100,10 +109,16 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
         plan.refuse(Lint::CannotBeAdded, place, what, instead);
         return false;
     }
+    true
+}
 
-    // A user who already has Latchkey after such a script has seen that its rules match.
+/// Whether the rules' paths can be trusted, although a script may rewrite a request's path. If not,
+/// this adds a refusal to `plan`.
+fn knows_paths(target: &Target<'_>, plan: &mut Plan) -> bool {
+    let manager = target.manager;
     let script = manager.filters.iter().find(|filter| manager.rewrites_path(filter));
     let Some(script) = script else { return true };
+    // A user who already has Latchkey after such a script has seen that its rules match.
     if target.guard.is_some() {
         return true;
     }
@@ -204,8 +219,8 @@ pub(super) fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> 
         route.node.get("direct_response").and_then(|response| first_listener_command(&response)),
     );
     all.extend(route.node.items("route.hash_policy").iter().filter_map(hash_by_state));
-    let trusts_some = target.manager.node.get("internal_address_config").is_some();
-    if trusts_some && route.host.text("require_tls") == Some("EXTERNAL_ONLY") {
+    let has_internal_addresses = target.manager.node.get("internal_address_config").is_some();
+    if has_internal_addresses && route.host.text("require_tls") == Some("EXTERNAL_ONLY") {
         let what = "`require_tls: EXTERNAL_ONLY` depends on the client's address";
         all.extend(route.host.get("require_tls").map(|setting| Obstacle::new(&setting, what)));
     }

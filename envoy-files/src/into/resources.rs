@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use super::inner;
-use super::plan::Plan;
+use super::plan::{InternalListener, Plan};
 use super::request::IntoRequest;
 use crate::edit::Change;
 use crate::endpoint::Endpoint;
@@ -51,37 +51,58 @@ pub(super) fn plan(
         put(bootstrap, CLUSTERS, &listener.cluster, comment, plan);
     }
 
-    let is_unused = |resource: &Node<'_>| {
-        let name = resource.text("name").unwrap_or_default();
-        let is_used = listeners.iter().any(|listener| listener.name == name)
-            || kept.iter().any(|kept| kept == name);
-        inner::is_generated(resource) && !is_used
-    };
-    let (unused, others): (Vec<_>, Vec<_>) =
-        bootstrap.items(LISTENERS).into_iter().partition(is_unused);
+    let (unused, others): (Vec<_>, Vec<_>) = bootstrap
+        .items(LISTENERS)
+        .into_iter()
+        .partition(|listener| is_unused(listener, &listeners, kept));
     for listener in &unused {
         plan.change(Change::remove(listener.path()));
     }
-    for cluster in bootstrap.items(CLUSTERS).iter().filter(|cluster| is_unused(cluster)) {
-        plan.change(Change::remove(cluster.path()));
+    for cluster in bootstrap.items(CLUSTERS) {
+        if is_unused(&cluster, &listeners, kept) {
+            plan.change(Change::remove(cluster.path()));
+        }
     }
 
-    let extensions = bootstrap.items(EXTENSIONS);
-    let extension =
-        extensions.iter().find(|extension| extension.typed_config_of("InternalListener").is_some());
-    let has_others = gateway.may_have_more()
+    let others_need_extension = gateway.may_have_more()
         || others.iter().any(|listener| listener.get("internal_listener").is_some());
-    match extension {
-        None if !listeners.is_empty() => {
-            plan.change(Change::append(EXTENSIONS, parts::execute_extension()?));
-        }
-        Some(extension) if listeners.is_empty() && !unused.is_empty() && !has_others => {
-            let path = if extensions.len() == 1 { EXTENSIONS } else { extension.path() };
-            plan.change(Change::remove(path));
-        }
-        Some(_) | None => {}
+    if !listeners.is_empty() {
+        add_extension(bootstrap, plan)?;
+    } else if !unused.is_empty() && !others_need_extension {
+        remove_extension(bootstrap, plan);
     }
     Ok(())
+}
+
+/// Whether `resource` is a generated listener or cluster that no Latchkey filter will call.
+fn is_unused(resource: &Node<'_>, planned: &[InternalListener], kept: &[String]) -> bool {
+    let name = resource.text("name").unwrap_or_default();
+    let is_used = planned.iter().any(|listener| listener.name == name)
+        || kept.iter().any(|kept| kept == name);
+    inner::is_generated(resource) && !is_used
+}
+
+/// Adds the bootstrap extension that internal listeners need, unless the file has it.
+fn add_extension(bootstrap: &Node<'_>, plan: &mut Plan) -> Result<(), InputError> {
+    if !bootstrap.items(EXTENSIONS).iter().any(enables_internal_listeners) {
+        plan.change(Change::append(EXTENSIONS, parts::execute_extension()?));
+    }
+    Ok(())
+}
+
+/// Removes the extension for internal listeners, and the whole list if it has no other.
+fn remove_extension(bootstrap: &Node<'_>, plan: &mut Plan) {
+    let extensions = bootstrap.items(EXTENSIONS);
+    if let Some(extension) =
+        extensions.iter().find(|extension| enables_internal_listeners(extension))
+    {
+        let path = if extensions.len() == 1 { EXTENSIONS } else { extension.path() };
+        plan.change(Change::remove(path));
+    }
+}
+
+fn enables_internal_listeners(extension: &Node<'_>) -> bool {
+    extension.typed_config_of("InternalListener").is_some()
 }
 
 /// Gives Envoy a `node.id` and a `node.cluster` if it lacks them. Without these, it does not start
@@ -139,8 +160,36 @@ fn add_state_cluster(name: &str, request: &IntoRequest, plan: &mut Plan) -> Resu
     Ok(())
 }
 
-/// Gives the existing cluster `old` the requested servers and TLS. If the file has no Latchkey
-/// filter (*guard*) yet, it refuses a cluster that seems to have another purpose.
+/// Whether the user's cluster `old` may become the state cluster. If it seems to have another
+/// purpose, this adds a refusal to `plan`.
+fn may_adopt(
+    gateway: &Gateway<'_>,
+    name: &str,
+    old: &Node<'_>,
+    request: &IntoRequest,
+    plan: &mut Plan,
+) -> bool {
+    let mut routes =
+        gateway.managers.iter().filter_map(|manager| gateway.all_routes(manager)).flatten();
+    if routes.any(|route| route.clusters().contains(&name)) {
+        let what = format!("your routes already use a cluster `{name}`");
+        let instead = "another name in `state.cluster` of rules.json";
+        plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
+        return false;
+    }
+
+    if !is_meant(endpoints(old).first(), request) {
+        let what =
+            format!("you already have a cluster `{name}`, which may not lead to `latchkey serve`");
+        let instead = "another name for your cluster, or in `state.cluster` of rules.json. If it \
+                       does lead there, confirm its address with `--state`";
+        plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
+        return false;
+    }
+    true
+}
+
+/// Gives the existing cluster `old` the requested servers and TLS.
 fn update_state_cluster(
     gateway: &Gateway<'_>,
     name: &str,
@@ -148,27 +197,13 @@ fn update_state_cluster(
     request: &IntoRequest,
     plan: &mut Plan,
 ) -> Result<(), InputError> {
-    let mut routes =
-        gateway.managers.iter().filter_map(|manager| gateway.all_routes(manager)).flatten();
-    if gateway.guards().is_empty() && routes.any(|route| route.clusters().contains(&name)) {
-        let what = format!("your routes already use a cluster `{name}`");
-        let instead = "another name in `state.cluster` of rules.json";
-        plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
+    let has_latchkey = !gateway.guards().is_empty();
+    if !has_latchkey && !may_adopt(gateway, name, old, request, plan) {
         return Ok(());
     }
 
     let old_servers = endpoints(old);
-    let old_endpoint = old_servers.first().cloned();
-    if gateway.guards().is_empty() && !is_meant(old_endpoint.as_ref(), request) {
-        let what =
-            format!("you already have a cluster `{name}`, which may not lead to `latchkey serve`");
-        let instead = "another name for your cluster, or in `state.cluster` of rules.json. If it \
-                       does lead there, confirm its address with `--state`";
-        plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
-        return Ok(());
-    }
-
-    let Some(endpoint) = request.state.as_ref().or(old_endpoint.as_ref()) else { return Ok(()) };
+    let Some(endpoint) = request.state.as_ref().or(old_servers.first()) else { return Ok(()) };
     // A command that names only the first server keeps those that the user has added.
     let more = match old_servers.split_first() {
         Some((first, added)) if first == endpoint && request.more_servers.is_empty() => added,

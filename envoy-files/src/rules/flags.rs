@@ -1,16 +1,19 @@
 //! Writes flags of `latchkey envoy-config` and `latchkey up` into a rule. An example is
 //! `--once-per`, which says where a request has the number of an order that may be paid only once.
 
-use latchkey_core::config::{ClientName, Part, Rule};
+use latchkey_core::config::{ClientName, Config, Part, Rule};
 use serde_json::{Value, json};
 
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
-use crate::rules::{has_shared_client, with_waits};
+use crate::rules::{fit_waits_to_timeouts, has_shared_client};
 
 const UNCLEAR_ORDERS: &str = "another rule already has `once_per`, so write this one into \
                               rules.json. Rules that pay the same orders need the same name in \
                               `orders`, and a rule for refunds needs another";
+
+/// A field of a rule, and its new value. Null removes the field.
+type Field = (&'static str, Value);
 
 /// The values of the flags.
 #[derive(Clone, Debug, Default)]
@@ -67,49 +70,47 @@ impl OrderFlags {
         let config = rules.config()?;
         let rule = &config.rules[at];
         let written = &rules.json()["rules"][at];
-        // The filter would take `body:a,body:b` for one field, and reject every request.
-        if self.once_per.iter().any(|part| part.contains(',')) {
-            let reason = "--once-per: has a comma. Repeat the flag for each part".to_owned();
-            return Err(InputError::whole(Document::COMMAND_LINE, reason));
-        }
+        self.refuse_commas()?;
 
         let mut fields = self.path_fields(written);
         fields.extend(self.client_fields(rule, written)?);
-        fields.extend(self.fields());
-        fields.extend(self.on_store_loss.as_ref().map(|choice| ("on_store_loss", json!(choice))));
-        fields.extend(self.timeout_ms.map(|ms| ("execute.timeout_ms", json!(ms))));
+        fields.extend(self.plain_fields());
         if !self.once_per.is_empty() {
-            if rule.once_per.is_none() && config.rules.iter().any(|other| other.once_per.is_some())
-            {
+            if only_other_rules_have_orders(rule, &config) {
                 return Err(InputError::whole(&rules.name, UNCLEAR_ORDERS.to_owned()));
             }
-            // With `once_per` and one client name for all callers, the filter demands an explicit
-            // `open_to_strangers`. The finding `order-numbers-guessable` then warns the user.
-            let is_shared = has_shared_client(rule) || !self.credentials.is_empty();
-            if is_shared && rule.open_to_strangers.is_none() {
+            if self.must_declare_strangers(rule) {
                 fields.push(("open_to_strangers", false.into()));
             }
         }
 
-        let mut changes = Vec::new();
-        for (field, value) in fields {
-            let path = format!("rules[{at}].{field}");
-            if !value.is_null() {
-                changes.push(Change::set(path, value));
-            } else if written.get(field).is_some() {
-                changes.push(Change::remove(path));
-            }
+        let changed = write_fields(rules, at, written, fields)?;
+        if self.timeout_ms.is_none() {
+            return Ok(changed);
         }
-
-        let text = edit::apply(rules, &changes)?;
-        // Validate the result. With this document name, an error names the flag instead of a line.
-        Document { name: Document::COMMAND_LINE.to_owned(), text: text.clone() }.config()?;
-        let rules = Document { name: rules.name.clone(), text };
-        if self.timeout_ms.is_some() { with_waits(&config, &rules) } else { Ok(rules) }
+        // A duplicate must be able to wait for as long as the first request may now run.
+        fit_waits_to_timeouts(&config, &changed)
     }
 
-    /// The rule's fields for `--once-per`, `--label` and `--one-at-a-time`.
-    fn fields(&self) -> Vec<(&'static str, Value)> {
+    /// The filter would take `body:a,body:b` for one field, and reject every request.
+    fn refuse_commas(&self) -> Result<(), InputError> {
+        if self.once_per.iter().any(|part| part.contains(',')) {
+            let reason = "--once-per: has a comma. Repeat the flag for each part".to_owned();
+            return Err(InputError::whole(Document::COMMAND_LINE, reason));
+        }
+        Ok(())
+    }
+
+    /// Whether the rule still has to say if *strangers*, callers without a login, can send its
+    /// requests. With `once_per` and one client name for all callers, the filter demands that in
+    /// `open_to_strangers`. The finding `order-numbers-guessable` then warns the user.
+    fn must_declare_strangers(&self, rule: &Rule) -> bool {
+        let is_client_shared = has_shared_client(rule) || !self.credentials.is_empty();
+        is_client_shared && rule.open_to_strangers.is_none()
+    }
+
+    /// The fields that simply get the value of their flag.
+    fn plain_fields(&self) -> Vec<Field> {
         let mut fields = Vec::new();
         match &self.once_per[..] {
             [] => {}
@@ -118,13 +119,15 @@ impl OrderFlags {
         }
         fields.extend(self.label.as_ref().map(|label| ("label", json!(label))));
         fields.extend(self.one_at_a_time.as_ref().map(|part| ("one_at_a_time", json!(part))));
+        fields.extend(self.on_store_loss.as_ref().map(|choice| ("on_store_loss", json!(choice))));
+        fields.extend(self.timeout_ms.map(|ms| ("execute.timeout_ms", json!(ms))));
         fields
     }
 
-    /// The fields that make the rule match exactly `whole_paths`. Null removes a field.
+    /// The fields that make the rule match exactly `whole_paths`.
     ///
     /// An entry of `paths` is a prefix unless it has a `{name}`, so other paths go into `match`.
-    fn path_fields(&self, written: &Value) -> Vec<(&'static str, Value)> {
+    fn path_fields(&self, written: &Value) -> Vec<Field> {
         let mut matches = written["match"].clone();
         match &self.whole_paths[..] {
             [] => return Vec::new(),
@@ -140,14 +143,12 @@ impl OrderFlags {
         vec![("paths", Value::Null), ("match", matches)]
     }
 
-    /// The fields that `--one-at-a-time` and `--credential` set or replace. Null removes a field.
-    fn client_fields(
-        &self,
-        rule: &Rule,
-        written: &Value,
-    ) -> Result<Vec<(&'static str, Value)>, InputError> {
+    /// The fields that `--one-at-a-time` and `--credential` set or replace.
+    fn client_fields(&self, rule: &Rule, written: &Value) -> Result<Vec<Field>, InputError> {
         let mut fields = Vec::new();
-        if self.one_at_a_time.is_some() && !rule.key.is_session {
+        let changes_to_sessions = self.one_at_a_time.is_some() && !rule.key.is_session;
+        if changes_to_sessions {
+            // These were written for keys, and would override the defaults for sessions.
             fields.extend(["key", "client", "on_conflict"].map(|field| (field, Value::Null)));
         }
         if self.credentials.is_empty() {
@@ -157,7 +158,9 @@ impl OrderFlags {
             fields.push(("client", json!({ "fixed": Self::SHARED_CLIENT })));
         }
 
-        let mut headers = rule.fingerprints[0].headers.clone();
+        // The first entry has the current settings, and the others have earlier ones.
+        let current_fingerprint = &rule.fingerprints[0];
+        let mut headers = current_fingerprint.headers.clone();
         for credential in &self.credentials {
             let name = match credential.parse() {
                 Ok(Part::Header(name)) => name,
@@ -178,6 +181,33 @@ impl OrderFlags {
         fields.push(("fingerprint", fingerprint));
         Ok(fields)
     }
+}
+
+fn only_other_rules_have_orders(rule: &Rule, config: &Config) -> bool {
+    rule.once_per.is_none() && config.rules.iter().any(|other| other.once_per.is_some())
+}
+
+/// Returns `rules` with `fields` in the rule at index `at`, whose JSON so far is `written`.
+fn write_fields(
+    rules: &Document,
+    at: usize,
+    written: &Value,
+    fields: Vec<Field>,
+) -> Result<Document, InputError> {
+    let mut changes = Vec::new();
+    for (field, value) in fields {
+        let path = format!("rules[{at}].{field}");
+        if !value.is_null() {
+            changes.push(Change::set(path, value));
+        } else if written.get(field).is_some() {
+            changes.push(Change::remove(path));
+        }
+    }
+
+    let text = edit::apply(rules, &changes)?;
+    // Validate the result. With this document name, an error names the flag instead of a line.
+    Document { name: Document::COMMAND_LINE.to_owned(), text: text.clone() }.config()?;
+    Ok(Document { name: rules.name.clone(), text })
 }
 
 /// A regular expression for a whole path. It has no names, because two paths can have the same

@@ -31,7 +31,7 @@ use crate::lint::Lint;
 pub(crate) use covering::covers;
 pub(crate) use logins::{OWN_LOGINS, leaves_logins_to_service};
 pub(crate) use orders::has_shared_client;
-pub(crate) use waits::{new_wait_ms, with_waits};
+pub(crate) use waits::{fit_waits_to_timeouts, new_wait_ms};
 
 /// Checks the rules, which were read from `text`. `place` returns the place of a field.
 pub(crate) fn check(

@@ -47,7 +47,10 @@ pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
 
 /// Returns `rules` with [`new_wait_ms`] for each rule. `before` has the same rules before the
 /// command's changes.
-pub(crate) fn with_waits(before: &Config, rules: &Document) -> Result<Document, InputError> {
+pub(crate) fn fit_waits_to_timeouts(
+    before: &Config,
+    rules: &Document,
+) -> Result<Document, InputError> {
     // Reporting invalid JSON is left to the filter's parser. Here it would read as null, which
     // changes no wait.
     let written: Value = serde_json::from_str(&rules.text).unwrap_or_default();

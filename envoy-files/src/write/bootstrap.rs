@@ -14,7 +14,7 @@ use super::tls::{StateTls, UpstreamTls};
 use crate::endpoint::{Endpoint, is_local};
 use crate::input::{Document, InputError};
 use crate::read::TOKEN;
-use crate::rules::with_waits;
+use crate::rules::fit_waits_to_timeouts;
 
 /// The values to fill in.
 #[derive(Clone, Debug)]
@@ -99,7 +99,7 @@ pub(super) fn render(
     variant: Variant,
 ) -> Result<String, InputError> {
     let Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys } = values;
-    let document = &with_waits(&document.config()?, document)?;
+    let document = &fit_waits_to_timeouts(&document.config()?, document)?;
     let mut config = document.config()?;
     config.state.token_env.get_or_insert_with(|| TOKEN.to_owned());
     // The server wants a certificate or a token from other machines.

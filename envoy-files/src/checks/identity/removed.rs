@@ -29,15 +29,9 @@ pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
         Part::Path(_) | Part::Field(_) | Part::Body => return,
     };
 
-    // `api_key_auth` can remove a single cookie, which `remover` does not look for.
-    let hides_cookie = |filter: &&Filter<'_>| {
-        let (Part::Cookie(name), Some(config)) = (part, filter.config()) else { return false };
-        config.is_true("forwarding.hide_credentials")
-            && config.items("key_sources").iter().any(|source| source.text("cookie") == Some(name))
-    };
-    let api_keys = case.guard.before().iter().find(hides_cookie).map(Filter::name);
+    let cookie_remover = case.guard.before().iter().find(|filter| hides_cookie(filter, part));
 
-    if let Some(remover) = remover(case, rule, &input).or(api_keys) {
+    if let Some(remover) = find_remover(case, rule, &input).or(cookie_remover.map(Filter::name)) {
         let what = format!(
             "the rule `{}` finds the session in `{part}`, but `{remover}` removes that first",
             rule.name
@@ -47,11 +41,18 @@ pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
     }
 }
 
+/// `api_key_auth` can remove a single cookie, which [`find_remover`] does not look for.
+fn hides_cookie(filter: &Filter<'_>, part: &Part) -> bool {
+    let (Part::Cookie(name), Some(config)) = (part, filter.config()) else { return false };
+    config.is_true("forwarding.hide_credentials")
+        && config.items("key_sources").iter().any(|source| source.text("cookie") == Some(name))
+}
+
 /// Returns whether Envoy removes a header that the rule compares. Also reports that, if nothing
 /// else tells callers apart: all have one fixed client name, and the key or session is no secret.
 pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findings) -> bool {
     let compared = compared_headers(case, rule);
-    let removal = |name: &&str| remover(case, rule, &Input::Header(name.to_ascii_lowercase()));
+    let removal = |name: &&str| find_remover(case, rule, &Input::Header(name.to_ascii_lowercase()));
     let Some((header, remover)) = compared.iter().find_map(|name| Some((name, removal(name)?)))
     else {
         return false;
@@ -76,6 +77,7 @@ pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findin
 
 /// The headers by which the rule tells callers apart.
 fn compared_headers<'a>(case: &Case<'a>, rule: &'a Rule) -> Vec<&'a str> {
+    // Only the first fingerprint has the rule's current settings.
     let listed = rule.fingerprints.iter().take(1).flat_map(|recipe| &recipe.headers);
     let mut compared: Vec<&str> =
         listed.map(|name| if name.starts_with("cookie:") { "cookie" } else { name }).collect();
@@ -104,7 +106,7 @@ fn compared_headers<'a>(case: &Case<'a>, rule: &'a Rule) -> Vec<&'a str> {
 }
 
 /// The filter or setting that takes `input` from the rule's requests before Latchkey sees them.
-fn remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a str> {
+fn find_remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a str> {
     let routes = case.routes(rule);
     let manager = case.guard.manager;
     if providers(case, rule, &routes).iter().any(|(_, provider)| removes_token(provider, input)) {
@@ -138,18 +140,23 @@ fn remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a str> {
 /// Whether a filter with this `config` removes the header or parameter, or gives all callers one
 /// value.
 fn removes(config: &Node<'_>, name: &str) -> bool {
-    let is_named =
-        |found: Option<&str>| found.is_some_and(|found| found.eq_ignore_ascii_case(name));
+    mutations_remove(config, name)
+        || hides_api_key(config, name)
+        || injects_credential(config, name)
+}
+
+/// Whether `header_mutation` removes the header or parameter, or gives it a fixed value.
+fn mutations_remove(config: &Node<'_>, name: &str) -> bool {
     // Mutations apply in order. A value with `%` is a format that can differ between callers. A
     // fixed value tells nobody apart, unless the caller's own value stays next to it.
     let mut is_gone = false;
     for list in ["mutations.request_mutations", "mutations.query_parameter_mutations"] {
         for mutation in config.items(list) {
-            is_gone |= is_named(mutation.text("remove"))
+            is_gone |= is_named(mutation.text("remove"), name)
                 || mutation
                     .at("remove_on_match.key_matcher")
                     .is_some_and(|pattern| may_select(&pattern, name));
-            if is_named(mutation.text("append.header.key")) {
+            if is_named(mutation.text("append.header.key"), name) {
                 let is_fixed =
                     mutation.text("append.header.value").is_some_and(|value| !value.contains('%'));
                 let overwrites = mutation
@@ -159,18 +166,25 @@ fn removes(config: &Node<'_>, name: &str) -> bool {
             }
         }
     }
+    is_gone
+}
 
-    // `api_key_auth` can hide the key that it has read, and `credential_injector` can overwrite a
-    // header with one credential for all callers.
+/// `api_key_auth` can hide the key that it has read.
+fn hides_api_key(config: &Node<'_>, name: &str) -> bool {
     let is_api_key = config
         .items("key_sources")
         .iter()
-        .any(|source| is_named(source.text("header").or(source.text("query"))));
-    let is_injected = config
-        .at("credential.typed_config")
-        .is_some_and(|credential| is_named(credential.text("header").or(Some("authorization"))));
+        .any(|source| is_named(source.text("header").or(source.text("query")), name));
+    is_api_key && config.is_true("forwarding.hide_credentials")
+}
 
-    is_gone
-        || is_api_key && config.is_true("forwarding.hide_credentials")
-        || is_injected && config.is_true("overwrite")
+/// `credential_injector` can overwrite a header with one credential for all callers.
+fn injects_credential(config: &Node<'_>, name: &str) -> bool {
+    let Some(credential) = config.at("credential.typed_config") else { return false };
+    let header = credential.text("header").unwrap_or("authorization");
+    header.eq_ignore_ascii_case(name) && config.is_true("overwrite")
+}
+
+fn is_named(found: Option<&str>, name: &str) -> bool {
+    found.is_some_and(|found| found.eq_ignore_ascii_case(name))
 }

@@ -59,40 +59,48 @@ fn copy(log: &Value) -> Option<Value> {
     let config = log.typed_config()?;
     let settings = field(&mut copy, config.path())?;
 
-    let format =
+    let mut format_path =
         FORMATS.into_iter().find(|path| config.at(path).is_some_and(|format| format.value() != ""));
     let has_default_format =
         matches!(kind, "FileAccessLog" | "StdoutAccessLog" | "StderrAccessLog")
-            && format.is_none()
+            && format_path.is_none()
             && config.get("log_format").is_none();
     if has_default_format {
         settings.as_object_mut()?.remove("format");
         *field(settings, INLINE_FORMAT)? = DEFAULT_FORMAT.into();
+        format_path = Some(INLINE_FORMAT);
     }
 
-    let filter = log.get("filter").map(|filter| filter.value().to_string()).unwrap_or_default();
-    // A log needs a copy only if it prints what the router knows, or filters by response flags.
-    if !commands_within(settings).iter().any(needs_router)
-        && !filter.to_lowercase().contains("flag")
-    {
+    if !needs_copy(&log, settings) {
         return None;
     }
 
     if kind == "OpenTelemetryAccessLogConfig" {
-        // Its values are typed as strings, so "0" must not become a number.
-        let is_json = false;
-        mask(settings, is_json);
-        let attributes = field(settings, "attributes.values")?;
-        let added =
-            ADDED.map(|(key, value)| json!({ "key": key, "value": { "string_value": value } }));
-        *attributes = attributes.as_array().into_iter().flatten().cloned().chain(added).collect();
+        fit_open_telemetry(settings)?;
     } else {
-        let format = field(settings, if has_default_format { INLINE_FORMAT } else { format? })?;
+        let format = field(settings, format_path?)?;
         let is_json = format.is_object();
         mask(format, is_json);
         add_fields(format)?;
     }
     Some(copy)
+}
+
+/// Whether a log with these `settings` prints what the router knows, or filters by response flags.
+fn needs_copy(log: &Node<'_>, settings: &Value) -> bool {
+    let filter = log.get("filter").map(|filter| filter.value().to_string()).unwrap_or_default();
+    commands_within(settings).iter().any(needs_router) || filter.to_lowercase().contains("flag")
+}
+
+/// Masks the commands of an `OpenTelemetry` log, and appends [`ADDED`] to its attributes.
+fn fit_open_telemetry(settings: &mut Value) -> Option<()> {
+    // Its values are typed as strings, so "0" must not become a number.
+    let is_json = false;
+    mask(settings, is_json);
+    let attributes = field(settings, "attributes.values")?;
+    let added = ADDED.map(|(key, value)| json!({ "key": key, "value": { "string_value": value } }));
+    *attributes = attributes.as_array().into_iter().flatten().cloned().chain(added).collect();
+    Some(())
 }
 
 /// A nested field in either spelling. A missing field is created.

@@ -118,16 +118,7 @@ impl Listener {
         reaches: &[&Reach<'_>],
         level: Monitoring,
     ) -> Result<Self, InputError> {
-        // Requests take the `certain` routes if they spell their path as the rule does, and the
-        // `fallbacks` with another spelling, such as `/V1/Payments`.
-        let certain: Vec<Route<'_>> =
-            reaches.iter().flat_map(|reach| reach.routes.clone()).collect();
-        let fallbacks = reaches.iter().flat_map(|reach| reach.fallbacks.clone());
-        // An odd spelling of a path is no reason to refuse the file. Such a request gets an error.
-        let (usable, blocked): (Vec<_>, Vec<_>) = fallbacks
-            .filter(|route| !has(&certain, route))
-            .partition(|route| can_copy(target, route));
-        let copied: Vec<Route<'_>> = [certain.clone(), usable].concat();
+        let SortedRoutes { certain, copied, blocked } = SortedRoutes::of(target, reaches);
         let responses = Responses::of(&copied, &certain);
 
         let mut carried = Carried::default();
@@ -149,14 +140,7 @@ impl Listener {
         if target.manager.node.get("internal_address_config").is_some() {
             carried.header("x-envoy-internal");
         }
-        // Carrying a value forces all direct rules to use this listener, or their services would
-        // see the header. A direct rule that Envoy reloads while it runs cannot make that change
-        // safely, so it rules out the carrying that only serves the logs.
-        let may_carry = !target.config.rules.iter().any(|rule| target.reloads_direct(rule));
-        if level != Monitoring::Off
-            && may_carry
-            && !target.manager.node.items_if_list("access_log").is_empty()
-        {
+        if level != Monitoring::Off && may_carry_for_logs(target) {
             monitoring::follow_chosen_clusters(&mut route_config, &mut carried);
         }
 
@@ -189,6 +173,38 @@ impl Listener {
     pub(super) const fn carries_requests(&self) -> bool {
         self.carriers.after.is_some()
     }
+}
+
+/// The user's routes that the rules' requests can take, by what the listener does with them.
+struct SortedRoutes<'a> {
+    /// Requests take these if they spell their path as the rule does.
+    certain: Vec<Route<'a>>,
+    /// The `certain` routes, and those for other spellings, such as `/V1/Payments`.
+    copied: Vec<Route<'a>>,
+    /// The routes for other spellings that cannot be copied. An odd spelling of a path is no reason
+    /// to refuse the file. Such a request gets an error.
+    blocked: Vec<Route<'a>>,
+}
+
+impl<'a> SortedRoutes<'a> {
+    fn of(target: &Target<'_>, reaches: &[&Reach<'a>]) -> Self {
+        let certain: Vec<Route<'a>> =
+            reaches.iter().flat_map(|reach| reach.routes.clone()).collect();
+        let fallbacks = reaches.iter().flat_map(|reach| reach.fallbacks.clone());
+        let (usable, blocked): (Vec<_>, Vec<_>) = fallbacks
+            .filter(|route| !has(&certain, route))
+            .partition(|route| can_copy(target, route));
+        let copied = [certain.clone(), usable].concat();
+        Self { certain, copied, blocked }
+    }
+}
+
+/// Whether the manager has access logs, and values may be carried only to serve them.
+fn may_carry_for_logs(target: &Target<'_>) -> bool {
+    // Carrying a value forces all direct rules to use this listener, or their services would see
+    // the header. A direct rule that Envoy reloads while it runs cannot make that change safely.
+    let reloads_direct_rule = target.config.rules.iter().any(|rule| target.reloads_direct(rule));
+    !reloads_direct_rule && !target.manager.node.items_if_list("access_log").is_empty()
 }
 
 fn can_copy(target: &Target<'_>, route: &Route<'_>) -> bool {
