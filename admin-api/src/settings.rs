@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::secrets::GatewaySecrets;
 use crate::webhooks::WebhookSettings;
 
-/// The default of [`AdminSettings::redact`].
+/// The default of [`AdminSettings::redact`]. `othr` is no typo: ISO 20022 messages have an account
+/// number that is not an IBAN in the element `Othr`.
 pub const REDACTED: &str = "account_number,authorization,card,card_number,cvc,cvv,iban,number,othr,pan,password,secret,token";
 
 /// What a user may do.
@@ -19,13 +20,13 @@ pub struct Rights {
     pub role: Role,
     /// Whether they may see stored bodies.
     pub may_see_bodies: bool,
-    /// Where this holds. Empty for all namespaces.
+    /// The namespaces in which the user has these rights. Empty for all namespaces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub namespaces: Vec<String>,
 }
 
 impl Rights {
-    /// In all namespaces.
+    /// Rights that hold in all namespaces.
     #[must_use]
     pub const fn everywhere(role: Role, may_see_bodies: bool) -> Self {
         Self { role, may_see_bodies, namespaces: Vec::new() }
@@ -35,12 +36,12 @@ impl Rights {
 /// Single sign-on.
 #[derive(Clone, Debug)]
 pub struct SsoSettings {
-    /// The provider.
+    /// The URL of the identity provider.
     #[cfg(feature = "sso")]
     pub issuer: openidconnect::IssuerUrl,
     /// This server's id at the provider.
     pub client_id: String,
-    /// Its secret.
+    /// The file with the secret for `client_id`.
     pub client_secret_file: std::path::PathBuf,
     /// Who may have signed the provider's certificate.
     pub authorities: crate::http::client::PrivateAuthorities,
@@ -90,12 +91,12 @@ pub struct AdminSettings {
     pub secrets: GatewaySecrets,
     /// Names in bodies whose values are not shown, in lower case.
     pub redact: Vec<String>,
-    /// What browsers get.
+    /// The dashboard's files, which the server sends to browsers.
     pub dashboard: Dashboard,
     /// Whether browsers use TLS.
     pub secure: bool,
     /// Single sign-on, if there is any.
     pub sso: Option<SsoSettings>,
-    /// Questions and notifications.
+    /// The server's outgoing calls: asking a service about an unknown outcome, and notifications.
     pub webhooks: WebhookSettings,
 }

@@ -56,7 +56,7 @@ pub enum Integrity {
 /// Something that is wrong with the log.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct Flaw {
-    /// What it is.
+    /// The way in which the log is wrong.
     pub kind: FlawKind,
     /// The number of the entry, which is its time in µs. For a block, that of its first entry.
     pub number: u64,

@@ -41,7 +41,8 @@ impl PrivateAuthorities {
         read.map(Self).map_err(|why| format!("cannot use {path}: {why}. Name a PEM file."))
     }
 
-    /// These authorities, and those of the system. Blocks on the disk.
+    /// These private authorities, followed by those that the operating system trusts. Blocks while
+    /// it reads the latter from disk.
     #[must_use]
     pub fn and_the_systems(&self) -> Vec<CertificateDer<'static>> {
         [self.0.clone(), system_authorities()].concat()
@@ -57,10 +58,10 @@ impl std::fmt::Debug for PrivateAuthorities {
 /// A client that trusts `authorities` and the system's. It follows no redirects, uses no proxy, and
 /// sends nothing twice.
 pub(crate) async fn builder(authorities: &PrivateAuthorities) -> Result<ClientBuilder, String> {
-    let authorities = authorities.clone();
-    let read = tokio::task::spawn_blocking(move || authorities.and_the_systems()).await;
+    let private = authorities.clone();
+    let private_and_system = tokio::task::spawn_blocking(move || private.and_the_systems()).await;
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(read.map_err(|error| error.to_string())?);
+    roots.add_parsable_certificates(private_and_system.map_err(|error| error.to_string())?);
     let tls = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?

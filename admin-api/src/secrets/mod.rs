@@ -53,7 +53,7 @@ impl SecretFile {
         Self { path, last: Arc::new(Mutex::new(LastRead { secrets, has_warned: false })) }
     }
 
-    /// Where it is.
+    /// The path of the file with the secrets.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path

@@ -137,7 +137,7 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
         }
 
         let now_s = driver.moment().now.0 / 1_000_000;
-        let mut finish = |period: Range<u64>, sums| {
+        let finish = |period: Range<u64>, sums: Q::Sums| {
             let items = question.items(sums);
             take(&items)?;
             if is_final(question, &period, now_s) {
@@ -149,34 +149,7 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
             }
             ApiResult::Ok(())
         };
-
-        let mut periods = periods(range.clone(), question.period_s()).peekable();
-        let mut sums = Q::Sums::default();
-        // The visitor cannot fail, so it keeps the first error here, and skips the remaining
-        // entries.
-        let mut taken = Ok(());
-        let visit = |entry: Entry<'_>| {
-            let (Entry::Counted(Counted { at_s, .. })
-            | Entry::Sources(StoredSources { start_s: at_s, .. })) = entry;
-            // Entries come in the order of time, so all periods before this entry are complete.
-            while taken.is_ok()
-                && let Some(period) = periods.next_if(|period| period.end <= at_s)
-            {
-                taken = finish(period, std::mem::take(&mut sums));
-            }
-            if taken.is_ok()
-                && let Some(period) = periods.peek()
-            {
-                match entry {
-                    Entry::Counted(counted) => question.add(&mut sums, period.start, counted),
-                    Entry::Sources(sources) => question.add_sources(&mut sums, sources),
-                }
-            }
-        };
-
-        each_entry(driver, range, visit).await?;
-        taken?;
-        periods.try_for_each(|period| finish(period, std::mem::take(&mut sums)))
+        sum_by_period(driver, question, range, finish).await
     }
 
     fn remember(&self, question: &Q, start_s: u64, period: Remembered<Q::Item>) {
@@ -186,6 +159,44 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
             known.insert((question.clone(), start_s), period);
         }
     }
+}
+
+/// Adds up the store's entries in `range`, and calls `finish` with the sums of each period in turn.
+async fn sum_by_period<Q: Summary>(
+    driver: &Driver,
+    question: &Q,
+    range: Range<u64>,
+    mut finish: impl FnMut(Range<u64>, Q::Sums) -> ApiResult<()>,
+) -> ApiResult<()> {
+    let mut periods = periods(range.clone(), question.period_s()).peekable();
+    let mut sums = Q::Sums::default();
+    // The visitor cannot fail, so it keeps the first error here, and skips the remaining entries.
+    let mut result: ApiResult<()> = Ok(());
+    let visit = |entry: Entry<'_>| {
+        let at_s = match &entry {
+            Entry::Counted(counted) => counted.at_s,
+            Entry::Sources(sources) => sources.start_s,
+        };
+        // Entries come in the order of time, so all periods before this entry are complete.
+        while result.is_ok()
+            && let Some(period) = periods.next_if(|period| period.end <= at_s)
+        {
+            result = finish(period, std::mem::take(&mut sums));
+        }
+        if result.is_ok()
+            && let Some(period) = periods.peek()
+        {
+            match entry {
+                Entry::Counted(counted) => question.add(&mut sums, period.start, counted),
+                Entry::Sources(sources) => question.add_sources(&mut sums, sources),
+            }
+        }
+    };
+
+    each_entry(driver, range, visit).await?;
+    result?;
+    // Finish the period of the last entry, and the empty periods after it.
+    periods.try_for_each(|period| finish(period, std::mem::take(&mut sums)))
 }
 
 /// `range`, cut where each period begins. The first and the last piece can be shorter than a

@@ -26,6 +26,15 @@ struct Cell {
     columns: usize,
 }
 
+/// The row that is being read, which fills several lines if it is repeated.
+struct Row {
+    first_line: usize,
+    lines: usize,
+    next_column: usize,
+    /// The cells that have content, with their columns.
+    cells: Vec<(usize, String)>,
+}
+
 /// The styles of sheets, by name. A sheet is hidden through its style.
 #[derive(Default)]
 struct SheetStyles(HashMap<String, SheetStyle>);
@@ -68,18 +77,14 @@ pub(crate) fn read(
 /// Reads up to the end of the sheet that has just begun.
 fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result<(), String> {
     let mut cell = Cell::default();
-    // The cells of this row that have content, with their columns.
-    let mut row: Vec<(usize, String)> = Vec::new();
-    let mut line = 0_usize;
-    let mut row_repeats = 1;
-    let mut column = 0_usize;
+    let mut row = Row { first_line: 0, lines: 1, next_column: 0, cells: Vec::new() };
 
     loop {
         match reader.read_event().map_err(|why| damaged(&why))? {
             Event::Start(tag) => match tag.name().into_inner() {
                 "table:table-row" => {
-                    row_repeats = repeats(&tag, "table:number-rows-repeated");
-                    column = 0;
+                    row.lines = repeats(&tag, "table:number-rows-repeated");
+                    row.next_column = 0;
                 }
                 "table:table-cell" | "table:covered-table-cell" => {
                     let columns = repeats(&tag, "table:number-columns-repeated");
@@ -98,32 +103,9 @@ fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result
             }
             Event::End(tag) => match tag.name().into_inner() {
                 "table:table-cell" | "table:covered-table-cell" => {
-                    let Cell { value, text, columns } = std::mem::take(&mut cell);
-                    let text = value.unwrap_or(text);
-                    let end = column.saturating_add(columns);
-                    if !text.trim().is_empty() {
-                        // Adding checks the limits, before anything is repeated.
-                        for repeated_column in column..end {
-                            writer.add(line, repeated_column, &text)?;
-                            row.push((repeated_column, text.clone()));
-                        }
-                    }
-                    column = end;
+                    row.write_cell(std::mem::take(&mut cell), writer)?;
                 }
-                "table:table-row" => {
-                    let end = line.saturating_add(row_repeats);
-                    // The row's first line is written already, so add only its repeats. Skip those
-                    // of an empty row, which can be repeated a million times.
-                    if !row.is_empty() {
-                        for repeated_line in (line..end).skip(1) {
-                            for (column, text) in &row {
-                                writer.add(repeated_line, *column, text)?;
-                            }
-                        }
-                    }
-                    row.clear();
-                    line = end;
-                }
+                "table:table-row" => row.finish(writer)?,
                 "table:table" => return Ok(()),
                 _ => {}
             },
@@ -135,6 +117,40 @@ fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result
             | Event::PI(_)
             | Event::DocType(_) => {}
         }
+    }
+}
+
+impl Row {
+    /// Writes `cell` into the row's first line, once for each of its columns.
+    fn write_cell(&mut self, cell: Cell, writer: &mut CellWriter<'_>) -> Result<(), String> {
+        let Cell { value, text, columns } = cell;
+        let text = value.unwrap_or(text);
+        let end = self.next_column.saturating_add(columns);
+        if !text.trim().is_empty() {
+            // Adding checks the limits, before anything is repeated.
+            for column in self.next_column..end {
+                writer.add(self.first_line, column, &text)?;
+                self.cells.push((column, text.clone()));
+            }
+        }
+        self.next_column = end;
+        Ok(())
+    }
+
+    /// Copies the first line into the row's other lines, and moves on to the next row.
+    fn finish(&mut self, writer: &mut CellWriter<'_>) -> Result<(), String> {
+        let end = self.first_line.saturating_add(self.lines);
+        // An empty row can be repeated a million times.
+        if !self.cells.is_empty() {
+            for line in (self.first_line..end).skip(1) {
+                for (column, text) in &self.cells {
+                    writer.add(line, *column, text)?;
+                }
+            }
+        }
+        self.cells.clear();
+        self.first_line = end;
+        Ok(())
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) struct StoredActor {
     pub(super) name: String,
     /// From where the operator has started or continued the settlement.
     pub(super) address: String,
-    /// With which request.
+    /// The id of the API request with which the operator did that.
     pub(super) request: String,
 }
 

@@ -31,23 +31,15 @@ impl PendingDecision<'_> {
     /// `unchanged` is the key's reply if the decision would change nothing, such as "already
     /// released". That reply is then the result, and nothing is proposed.
     pub(super) async fn propose_or_approve(&mut self, unchanged: Option<Reply>) -> ApiResult<Step> {
-        let identity = self.change.identity;
-        let Lookup { stored_id, waiting } =
-            proposal::find(self.admin, identity, self.record).await?;
-
-        // A service neither approves nor replaces what a person has proposed.
-        if self.is_answer()
-            && let Some(first) = &waiting
-            && !names::is_service(&first.actor)
-        {
-            let why = format!("A proposal of {} already waits for this key.", first.actor);
-            return Err(ApiError::unprocessable(why));
+        let lookup = proposal::find(self.admin, self.change.identity, self.record).await?;
+        if let Some(first) = &lookup.waiting {
+            self.refuse_service_after_person(first)?;
         }
 
         // An operator approves a rerun by deleting the key, so that delete needs a rerun's checks.
         let mut is_rerun = matches!(self.grounds, Grounds::StoredError { .. });
         let is_plain_delete = self.change.action == Action::Forget && !is_rerun;
-        let is_rerun_proposed = waiting.as_ref().is_some_and(|first| first.is_rerun);
+        let is_rerun_proposed = lookup.waiting.as_ref().is_some_and(|first| first.is_rerun);
         if is_rerun_proposed && is_plain_delete && unchanged.is_none() {
             if let Some(objection) = self.turn_into_rerun().await {
                 return Ok(objection);
@@ -55,7 +47,8 @@ impl PendingDecision<'_> {
             is_rerun = true;
         }
 
-        // Lists do not read every key, and find the proposals of the others through an index.
+        // Lists read only stuck and running keys. They find a proposal for any other key through
+        // its *pointer*, an entry in an index.
         self.change.needs_pointer =
             proposal_pointers::needs_pointer(View::now(self.admin), self.record);
         if let Some(reply) = unchanged {
@@ -63,17 +56,36 @@ impl PendingDecision<'_> {
         }
 
         let own = self.to_proposal(is_rerun);
-        // `first` is the proposal that waits. `begin_approval` marks it in the store, so that its
-        // author cannot withdraw it now, and returns `false` if it is gone.
+        self.compare_with_waiting(own, lookup).await
+    }
+
+    /// A service neither approves nor replaces what a person has proposed.
+    fn refuse_service_after_person(&self, first: &Proposal) -> ApiResult<()> {
+        if self.is_by_service() && !names::is_service(&first.actor) {
+            let why = format!("A proposal of {} already waits for this key.", first.actor);
+            return Err(ApiError::unprocessable(why));
+        }
+        Ok(())
+    }
+
+    /// Approves the waiting proposal if it is the same change as `own`, by another author.
+    /// Otherwise returns the proposal to store.
+    async fn compare_with_waiting(&mut self, own: Proposal, lookup: Lookup) -> ApiResult<Step> {
+        let Lookup { stored_id, waiting } = lookup;
         let (proposal, detail) = match waiting {
+            None => (own, outcome::PROPOSED),
             Some(first) if !proposal::is_same_change(&first, &own) => (own, outcome::REPLACED),
             Some(first) if proposal::is_same_author(&first, &own) => (first, outcome::REPEATED),
-            Some(first) if proposal::begin_approval(self.admin, identity, &first).await? => {
-                self.change.proposed_by = Some(first.actor);
-                return Ok(Step::Apply(self.guarded_event()));
+            Some(first) => {
+                // Mark the proposal in the store, so that its author cannot withdraw it now.
+                let still_waits =
+                    proposal::begin_approval(self.admin, self.change.identity, &first).await?;
+                if still_waits {
+                    self.change.proposed_by = Some(first.actor);
+                    return Ok(Step::Apply(self.guarded_event()));
+                }
+                (own, outcome::PROPOSED)
             }
-            // No proposal waits, or it has ended since it was read.
-            Some(_) | None => (own, outcome::PROPOSED),
         };
         Ok(Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail })))
     }
@@ -103,6 +115,7 @@ impl PendingDecision<'_> {
         if self.record.is_order()
             && let State::Completed { outcome, .. } = &self.record.state
         {
+            // A stored redirect is deleted only if the event has the digest of its `Location`.
             let location = outcome.location.as_deref().copied();
             self.event = OperatorEvent::ForgetError { location };
         }

@@ -61,7 +61,7 @@ impl PendingDecision<'_> {
             }
             self.change.despite = weighed.overridden;
 
-            if !self.is_answer() && is_order_taken(self.record, &others) {
+            if !self.is_by_service() && is_order_taken(self.record, &others) {
                 note_taken_order(&mut self.event);
             }
         }
@@ -73,7 +73,7 @@ impl PendingDecision<'_> {
     }
 
     /// Whether the service has decided, and not a person.
-    pub(super) const fn is_answer(&self) -> bool {
+    pub(super) const fn is_by_service(&self) -> bool {
         matches!(self.grounds, Grounds::Answer)
     }
 
@@ -91,7 +91,7 @@ impl PendingDecision<'_> {
     async fn find_other_keys(&self) -> OtherKeys {
         // Other keys cannot speak against a service's "done". So search only if a second person has
         // to approve that answer, and must see them.
-        let service_says_done = self.is_answer() && self.what.outcome().is_some();
+        let service_says_done = self.is_by_service() && self.what.outcome().is_some();
         if service_says_done && !self.record.terms.second_person {
             return OtherKeys::default();
         }
@@ -120,7 +120,7 @@ impl PendingDecision<'_> {
             evidence: self.grounds.evidence(),
             others,
         };
-        if self.is_answer() {
+        if self.is_by_service() {
             return weigh_answer(self.admin, &case);
         }
         self.grounds.weigh(of_case(self.admin, &case), self.change.force)

@@ -61,9 +61,8 @@ pub(super) async fn prepare_reopening(
     let Lookup { stored_id, waiting } = proposal::find(admin, change.identity, record).await?;
     change.needs_pointer = proposal_pointers::needs_pointer(View::now(admin), record);
 
-    // `first` is the proposal that waits. `begin_approval` marks it in the store, so that its
-    // author cannot withdraw it now, and returns `false` if it is gone.
     let (proposal, detail) = match waiting {
+        None => (own, outcome::PROPOSED),
         Some(first) if !proposal::is_same_change(&first, &own) => {
             let detail = format!(
                 "A different proposal of {} waits for this order. Nothing was changed. Repeat the \
@@ -73,12 +72,15 @@ pub(super) async fn prepare_reopening(
             return Ok(Change { step: Step::Doubted { doubts: Vec::new(), detail }, ..change });
         }
         Some(first) if proposal::is_same_author(&first, &own) => (first, outcome::REPEATED),
-        Some(first) if proposal::begin_approval(admin, change.identity, &first).await? => {
-            change.proposed_by = Some(first.actor);
-            return Ok(Change { step: Step::Apply(event), ..change });
+        Some(first) => {
+            // Mark the proposal in the store, so that its author cannot withdraw it now.
+            let still_waits = proposal::begin_approval(admin, change.identity, &first).await?;
+            if still_waits {
+                change.proposed_by = Some(first.actor);
+                return Ok(Change { step: Step::Apply(event), ..change });
+            }
+            (own, outcome::PROPOSED)
         }
-        // No proposal waits, or it has ended since it was read.
-        Some(_) | None => (own, outcome::PROPOSED),
     };
     let draft = Draft { proposal, replaces: stored_id, detail };
     Ok(Change { step: Step::Propose(Box::new(draft)), ..change })
