@@ -66,13 +66,15 @@ impl Hint {
         let asks_client_to_act = matches!(status, 401 | 403 | 429)
             || response.challenge.is_some()
             || response.correction == Some(AddressCorrection::Transport);
+        if asks_client_to_act && kind != FailKind::Ambiguous {
+            return None;
+        }
 
         let should_retry = match (kind, on_ambiguous) {
             // Latchkey's server will ask the service for the unknown outcome, and the client must
             // retry to get it.
             (FailKind::Ambiguous, OnAmbiguous::Ask) => true,
             (FailKind::Ambiguous, OnAmbiguous::Hold) => false,
-            _ if asks_client_to_act && kind != FailKind::Ambiguous => return None,
             // Advise a retry only for transient statuses: Envoy's 404 for a missing route, for
             // example, would repeat.
             (FailKind::NeverSent, _) => libraries_retry(status),

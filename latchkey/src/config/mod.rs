@@ -49,7 +49,8 @@ pub struct Config {
     pub admin: Option<AdminConfig>,
     /// The gateways' secrets, which a migration needs.
     pub secrets: GatewaySecrets,
-    /// Questions and notifications. The state endpoint needs to know which rules are asked about.
+    /// The server's outgoing calls: asking a service about an unknown outcome, and notifications.
+    /// The state endpoint needs to know which rules are asked about.
     pub webhooks: WebhookSettings,
     /// How long the audit log is kept.
     pub audit_retention: Duration,

@@ -36,7 +36,7 @@ pub struct UpArguments {
     #[arg(long, value_name = "PATH", conflicts_with = "config")]
     pub path: Vec<String>,
 
-    /// For the built-in rule.
+    /// Where the built-in rule finds a request's order, session or credential.
     #[command(flatten)]
     pub order: OrderArguments,
 

@@ -15,7 +15,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::config::{default_data_dir, has_default_store, process_variables};
 use crate::output::print;
@@ -32,11 +32,7 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     let program = envoy::find(arguments.envoy.as_deref(), &folder)?;
     let gateway = Gateway::prepare(arguments, rules, upstream_tls, folder).await?;
 
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut signalled =
-        async || tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} };
-
+    let mut stop_signals = StopSignals::listen()?;
     let start = async {
         let (server, dashboard) = server::start(arguments, &gateway).await?;
         let envoy = envoy::start(&program, &gateway).await?;
@@ -49,16 +45,21 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     };
     let (mut server, mut envoy, registration) = tokio::select! {
         started = start => started?,
-        () = signalled() => return Ok(()),
+        () = stop_signals.next() => return Ok(()),
     };
 
+    // Run until the server or Envoy fails, or a signal arrives.
     let ended = tokio::select! {
         error = server.ended() => Err(error),
         error = envoy.ended() => Err(error),
-        () = signalled() => Ok(()),
+        () = stop_signals.next() => Ok(()),
     };
+    // After a signal, let running requests finish. A second signal ends that wait.
     if ended.is_ok() {
-        tokio::select! { () = envoy::drain(gateway.envoy_admin) => {}, () = signalled() => {} }
+        tokio::select! {
+            () = envoy::drain(gateway.envoy_admin) => {}
+            () = stop_signals.next() => {}
+        }
     }
 
     drop(registration);
@@ -66,6 +67,28 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     server.stop().await;
     child::log("up", "stopped");
     ended
+}
+
+/// Ctrl-C and `SIGTERM`.
+struct StopSignals {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl StopSignals {
+    fn listen() -> Result<Self> {
+        let interrupt = signal(SignalKind::interrupt())?;
+        let terminate = signal(SignalKind::terminate())?;
+        Ok(Self { interrupt, terminate })
+    }
+
+    /// Waits for the next of either signal.
+    async fn next(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+        }
+    }
 }
 
 /// The data directory, and its lock. Two services in one directory would get each other's

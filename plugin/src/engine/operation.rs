@@ -93,27 +93,32 @@ impl Execution {
         match report {
             Report::Complete(outcome) => self.complete_event(outcome, secrets),
             Report::Fail { kind, status, retry_after_us, has_timed_out } => {
-                // Tell the server whether a late answer may follow. `InTime` only says that the
-                // upstream call is no longer open. If it has ended by a timeout, the gateway has
-                // hung up, and the service may still be working.
-                let mut timing = self.listening.timing(now_us);
-                if *has_timed_out && timing == Timing::InTime {
-                    timing = Timing::HungUp;
-                }
-
+                let timing = self.failure_timing(*has_timed_out, now_us);
                 let mut fail = self.fail(*kind, *status, *retry_after_us);
                 // If a session's response was final but its body could not be stored, a double
                 // click can get no replay. So it is reported as the failure `SendAgain`, which
-                // sessions use for nothing else. Add what the response really meant.
+                // sessions use for nothing else.
                 if fail.subject.is_session && *kind == FailKind::SendAgain {
-                    let session = fail.subject.session.get_or_insert_default();
-                    session.unstored = Some(self.response.kind);
-                    self.add_set_cookies(&mut fail.subject);
+                    self.add_unstored_response(&mut fail.subject);
                 }
-
                 Some(FilterEvent::Fail(Fail { timing, ..fail }))
             }
         }
+    }
+
+    /// Tells the server whether a late answer may follow a failure.
+    fn failure_timing(&self, has_timed_out: bool, now_us: u64) -> Timing {
+        let timing = self.listening.timing(now_us);
+        // `InTime` only says that the upstream call is no longer open. If it has ended by a
+        // timeout, the gateway has hung up, and the service may still be working.
+        if has_timed_out && timing == Timing::InTime { Timing::HungUp } else { timing }
+    }
+
+    /// Tells the server what a session's response really meant, and which cookies it has changed.
+    fn add_unstored_response(&self, subject: &mut Subject) {
+        let session = subject.session.get_or_insert_default();
+        session.unstored = Some(self.response.kind);
+        self.add_set_cookies(subject);
     }
 
     /// The report of a final response. The `outcome` is encrypted (sealed), so that only the same

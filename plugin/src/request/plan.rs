@@ -92,19 +92,22 @@ impl Plan {
         gateway: &str,
         body: Vec<u8>,
     ) -> Option<Guarded> {
+        // Each name has its *recipes*, which say what parts of the request its fingerprints cover.
         let (subjects, recipes): (Vec<_>, Vec<_>) =
             names.into_iter().map(|name| (name.subject, name.recipes)).unzip();
         let mut subjects = subjects.into_iter();
         let subject = subjects.next()?;
+        let previous_subjects = subjects;
+
         let identity = Identity::of(&subject);
         // The rule's settings that the record keeps, such as its lease and retention.
         let terms = rule.terms_for(&subject.client);
 
         let (digests, recipient, delivery) = self.with_parts(&body, |parts| {
             let recipient = Recipient::of(rule, &terms, parts, secrets);
-            // Such a rule locks a customer's login session, found in `part`, in place of a key.
+            // `one_at_a_time` locks a customer's login session in place of a key.
             let digests = match rule.one_at_a_time() {
-                Some(part) => Digests::of_session(parts, part, rule),
+                Some(session_part) => Digests::of_session(parts, session_part, rule),
                 None => Digests::new(parts, &recipes, rule),
             };
             (digests, recipient, Delivery::of(parts, self.scheme()))
@@ -117,7 +120,7 @@ impl Plan {
             deliveries: Vec::new(),
             omits_deliveries: true,
             candidates: digests.candidates(&subject, identity, secrets),
-            previous: subjects.collect(),
+            previous: previous_subjects.collect(),
             terms,
             subject,
             gateway: gateway.to_owned(),

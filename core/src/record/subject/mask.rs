@@ -46,19 +46,20 @@ impl Subject {
     /// pairs the two, and `Identity::of` still returns the real one.
     pub fn apply_mask(&mut self) {
         let Some(mask) = self.mask.take() else { return };
-        let real_identities = self.identities();
+        let real_identities = self.compute_identities();
 
         replace_with_digest(&mut self.client, mask.client);
         replace_with_digest(&mut self.key, mask.key);
+        let masked_identities = self.compute_identities();
 
-        let pairs = self.identities().zip(real_identities);
+        let pairs = masked_identities.zip(real_identities);
         let identities = pairs.map(|(masked, real)| [masked, real]).collect();
         self.mask = Some(Box::new(Mask { identities, aliases: mask.aliases, ..Mask::default() }));
     }
 
     /// The identity of the record, and for an order also that of the client's key. Both are
     /// computed from the fields as they are now.
-    fn identities(&self) -> impl Iterator<Item = Identity> + use<> {
+    fn compute_identities(&self) -> impl Iterator<Item = Identity> + use<> {
         let of_record = Identity::of(self);
         let of_key = if self.order.is_some() { Identity::of_key(self) } else { None };
         [of_record].into_iter().chain(of_key)

@@ -34,18 +34,37 @@ pub(crate) fn poll<T: 'static, F: Future<Output = Result<T, Failure>> + 'static>
     fetch: impl Fn() -> F + 'static,
     on_response: impl Fn(T) + 'static,
 ) -> Poll {
+    let alive = true_until_cleanup();
+    let round = new_round(fetch, on_response, Arc::clone(&alive));
+
+    let poll = Poll { connection: RwSignal::new(Connection::every(every_ms)) };
+    poll.pause_while(Pause::Dialog, move || app.is_dialog_open());
+    poll.follow(app);
+    leptos::task::spawn_local(run(app, poll.connection, alive, round));
+    poll
+}
+
+/// A flag that turns false when the calling component is removed.
+fn true_until_cleanup() -> Arc<AtomicBool> {
     let alive = Arc::new(AtomicBool::new(true));
     on_cleanup({
         let alive = Arc::clone(&alive);
         move || alive.store(false, Ordering::Relaxed)
     });
+    alive
+}
 
+/// Joins `fetch` and `on_response`. A response that arrives once `alive` is false is dropped.
+fn new_round<T: 'static, F: Future<Output = Result<T, Failure>> + 'static>(
+    fetch: impl Fn() -> F + 'static,
+    on_response: impl Fn(T) + 'static,
+    alive: Arc<AtomicBool>,
+) -> Round {
     let on_response = Rc::new(on_response);
-    let alive_in_round = Arc::clone(&alive);
-    let round: Round = Box::new(move || {
+    Box::new(move || {
         let response = fetch();
         let on_response = Rc::clone(&on_response);
-        let alive = Arc::clone(&alive_in_round);
+        let alive = Arc::clone(&alive);
         Box::pin(async move {
             let data = response.await?;
             if alive.load(Ordering::Relaxed) {
@@ -53,13 +72,7 @@ pub(crate) fn poll<T: 'static, F: Future<Output = Result<T, Failure>> + 'static>
             }
             Ok(())
         })
-    });
-
-    let poll = Poll { connection: RwSignal::new(Connection::every(every_ms)) };
-    poll.pause_while(Pause::Dialog, move || app.is_dialog_open());
-    poll.follow(app);
-    leptos::task::spawn_local(run(app, poll.connection, alive, round));
-    poll
+    })
 }
 
 /// Calls `act` whenever the value of `watched` changes, but not for its first value.
@@ -91,12 +104,12 @@ async fn run(app: App, connection: RwSignal<Connection>, alive: Arc<AtomicBool>,
         }
 
         connection.update(Connection::asked);
-        let data = round().await;
+        let result = round().await;
         if !alive.load(Ordering::Relaxed) {
             break;
         }
 
-        match data {
+        match result {
             Ok(()) => connection.update(|state| state.answered(dom::now_ms())),
             Err(failure) => {
                 connection.update(|state| state.failed(dom::now_ms(), failure.clone()));

@@ -30,7 +30,7 @@ pub enum SessionCommand {
         #[arg(long, value_name = "TEXT")]
         reason: String,
 
-        /// The server.
+        /// The server to call, the token for it, and `--json`.
         #[command(flatten)]
         server: ServerArguments,
     },

@@ -36,7 +36,7 @@ pub struct AuditArguments {
     #[arg(long, value_name = "SUBJECT")]
     pub subject: Option<String>,
 
-    /// The days.
+    /// The range of days to read.
     #[command(flatten)]
     pub days: DayArguments,
 
@@ -60,7 +60,7 @@ pub struct AuditArguments {
     #[arg(long, conflicts_with_all = ["wide", "export", "before", "limit", "json"])]
     pub csv: bool,
 
-    /// The server.
+    /// The server to call, the token for it, and `--json`.
     #[command(flatten)]
     pub server: ServerArguments,
 }

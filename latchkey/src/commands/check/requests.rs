@@ -40,21 +40,11 @@ fn check(
     arguments: &CheckArguments,
 ) -> anyhow::Result<Output> {
     let mut recording = Recording::open(file)?;
-    let mut last_progress = Instant::now();
-    recording.on_progress = Box::new(move |done, all| {
-        if last_progress.elapsed() >= PROGRESS_EVERY {
-            last_progress = Instant::now();
-            print_aside(&format!("{done} of {all} entries\n"));
-        }
-    });
+    print_progress_of(&mut recording);
 
     let mut verdicts = Vec::new();
     for filter in filters {
-        let router = |method: &str, host: &str, path: &str| {
-            let named = filter.named_rule(method, host, path);
-            Route { rule: named.rule.map(str::to_owned), is_uncertain: named.is_uncertain }
-        };
-        let mut verdict = Verdict::of(&mut recording, &Rules::new(filter.written(), &router)?)?;
+        let mut verdict = play(&mut recording, filter)?;
         if filters.len() > 1 {
             let listener = filter.listener();
             verdict.notes.insert(
@@ -76,17 +66,50 @@ fn check(
         return printed(&Survey::of(&mut recording)?, arguments.json, fails);
     };
 
-    for found in findings.all().iter().filter(|found| found.lint.severity() != Severity::Note) {
-        // The rules were played as if they enforced. So a finding that is only a note while a rule
-        // observes becomes a warning. `Error` is the lowest `Severity`, so errors stay.
-        let severity = found.severity().min(Severity::Warning).name();
-        let what = format!("{} ({})", found.what, found.place);
-        verdict.add(found.lint.id(), severity, what, found.instead.clone());
-    }
+    add_configuration_findings(&mut verdict, findings);
     if arguments.strict && verdict.warnings > 0 {
         verdict.passed = false;
     }
     printed(&verdict, arguments.json, !verdict.passed)
+}
+
+fn print_progress_of(recording: &mut Recording) {
+    let mut last_progress = Instant::now();
+    recording.on_progress = Box::new(move |done, all| {
+        if last_progress.elapsed() >= PROGRESS_EVERY {
+            last_progress = Instant::now();
+            print_aside(&format!("{done} of {all} entries\n"));
+        }
+    });
+}
+
+/// Plays `recording` through the rules and the routes of one filter.
+fn play(recording: &mut Recording, filter: &Filter<'_>) -> anyhow::Result<Verdict> {
+    let router = |method: &str, host: &str, path: &str| {
+        let named = filter.named_rule(method, host, path);
+        Route { rule: named.rule.map(str::to_owned), is_uncertain: named.is_uncertain }
+    };
+    let rules = Rules::new(filter.written(), &router)?;
+    Ok(Verdict::of(recording, &rules)?)
+}
+
+/// Adds the `findings` that are errors or warnings once the rules enforce.
+fn add_configuration_findings(verdict: &mut Verdict, findings: &Findings) {
+    for found in findings.all() {
+        let severity_when_enforcing = found.lint.severity();
+        if severity_when_enforcing == Severity::Note {
+            continue;
+        }
+
+        // While a rule observes, a finding can be one step milder. The rules were played as if they
+        // enforced, so report at least a warning.
+        let severity = match found.severity() {
+            Severity::Error => Severity::Error,
+            Severity::Warning | Severity::Note => Severity::Warning,
+        };
+        let what = format!("{} ({})", found.what, found.place);
+        verdict.add(found.lint.id(), severity.name(), what, found.instead.clone());
+    }
 }
 
 fn printed(

@@ -34,7 +34,7 @@ pub struct BudgetsArguments {
     #[arg(long, value_name = "TEXT", requires = "raise")]
     pub reason: Option<String>,
 
-    /// The server.
+    /// The server to call, and `--watch`.
     #[command(flatten)]
     pub watched: Watched,
 }

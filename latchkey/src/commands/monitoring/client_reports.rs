@@ -40,7 +40,7 @@ pub struct ReportArguments {
     #[arg(long, value_name = "TEXT", requires = "link")]
     pub reason: Option<String>,
 
-    /// The server.
+    /// The server to call, the token for it, and `--json`.
     #[command(flatten)]
     pub server: ServerArguments,
 }
@@ -63,7 +63,7 @@ pub enum ReportLinkCommand {
         #[arg(long, value_name = "TEXT")]
         reason: String,
 
-        /// The server.
+        /// The server to call, the token for it, and `--json`.
         #[command(flatten)]
         server: ServerArguments,
     },

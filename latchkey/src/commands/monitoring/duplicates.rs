@@ -36,7 +36,7 @@ pub struct DuplicatesArguments {
     #[arg(long, value_name = "TEXT")]
     pub search: Option<String>,
 
-    /// The days.
+    /// The range of days to read.
     #[command(flatten)]
     pub days: DayArguments,
 
@@ -48,7 +48,7 @@ pub struct DuplicatesArguments {
     #[arg(long, conflicts_with_all = ["before", "json"])]
     pub csv: bool,
 
-    /// The server.
+    /// The server to call, the token for it, and `--json`.
     #[command(flatten)]
     pub server: ServerArguments,
 }
@@ -67,7 +67,7 @@ pub enum DuplicatesCommand {
         #[arg(long, visible_alias = "reason", value_name = "TEXT")]
         note: String,
 
-        /// The server.
+        /// The server to call, the token for it, and `--json`.
         #[command(flatten)]
         server: ServerArguments,
     },

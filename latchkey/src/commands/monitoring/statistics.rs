@@ -39,7 +39,7 @@ pub struct StatsArguments {
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
 
-    /// The server.
+    /// The server to call, and `--watch`.
     #[command(flatten)]
     pub watched: Watched,
 }

@@ -37,7 +37,7 @@ pub struct Watched {
     #[arg(long, short)]
     pub watch: bool,
 
-    /// The server.
+    /// The server to call, the token for it, and `--json`.
     #[command(flatten)]
     pub server: ServerArguments,
 }
@@ -87,7 +87,7 @@ pub struct WindowArguments {
     #[arg(long, value_name = "TIME", conflicts_with = "minutes", value_parser = since::minutes)]
     pub since: Option<u64>,
 
-    /// The server.
+    /// The server to call, and `--watch`.
     #[command(flatten)]
     pub watched: Watched,
 }
@@ -103,7 +103,7 @@ pub struct ChangeArguments {
     #[arg(long)]
     pub yes: bool,
 
-    /// Where.
+    /// The server to call, the token for it, and `--json`.
     #[command(flatten)]
     pub server: ServerArguments,
 }

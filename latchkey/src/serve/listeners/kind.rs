@@ -46,9 +46,9 @@ impl ListenerKind {
         }
     }
 
-    /// Whether a new connection can replace an authenticated one. Operators replace each other, so
-    /// that one of them cannot keep the others out. Gateways wait instead, because they need their
-    /// connections.
+    /// Whether a full listener may close an authenticated connection to make room for a new one.
+    /// The admin listener does, so that one operator cannot take all connections and lock the
+    /// others out. Gateways need their open connections, so there a new connection waits.
     pub(super) const fn replaces_authenticated(self) -> bool {
         matches!(self, Self::Admin)
     }

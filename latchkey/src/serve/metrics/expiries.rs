@@ -12,6 +12,10 @@ use crate::serve::listeners::certificate::Certificate;
 /// An operator's token with a shorter life is meant to expire, so it gets no metric.
 const LASTING_US: u64 = 14 * DAY_US;
 
+/// The end of a token that never expires. It is later than any other, so such a token replaces all
+/// others of its name, and that name gets no metric.
+const NEVER_US: u64 = u64::MAX;
+
 /// The Unix time at which each certificate or token expires, by kind and name. Of several
 /// operators' tokens with one name, the one that expires last counts, as it replaces the others.
 pub(super) fn all(
@@ -33,14 +37,13 @@ pub(super) fn all(
     }
 
     for TokenInfo { name, created_at_us, expires_at_us, .. } in tokens {
-        let end_us = expires_at_us.unwrap_or(u64::MAX);
+        let end_us = expires_at_us.unwrap_or(NEVER_US);
         if end_us.saturating_sub(created_at_us) > LASTING_US {
-            let end = all.entry(("admin_token", name)).or_default();
-            *end = (end_us / SECOND_US).max(*end);
+            let latest_end = all.entry(("admin_token", name)).or_default();
+            *latest_end = (end_us / SECOND_US).max(*latest_end);
         }
     }
 
-    // Leave out what never expires.
-    all.retain(|_, end| *end < u64::MAX / SECOND_US);
+    all.retain(|_, end| *end < NEVER_US / SECOND_US);
     all
 }

@@ -17,7 +17,7 @@ pub(super) fn filter_replacement(
     arguments: &EnvoyConfigArguments,
     new: &Fitted,
 ) -> Option<Replacement> {
-    if arguments.files.is_none() && !users_files.is_changed() {
+    if !may_need_files(users_files, arguments) {
         return None;
     }
 
@@ -42,19 +42,15 @@ pub(super) fn write(
     new: &Fitted,
     replacement: Option<Replacement>,
 ) -> Result<Vec<String>, String> {
-    if arguments.files.is_none() && !users_files.is_changed() {
+    if !may_need_files(users_files, arguments) {
         return Ok(Vec::new());
     }
 
-    // Envoy already has a filter or a variable that the old configuration mentions.
-    let is_wanted = |name: &str| arguments.files.is_some() || !users_files.mentioned(name);
     let filter = new.filter.as_str();
-    // We only write a filter under one of the names that Latchkey's releases use.
-    let is_ours = pairing::is_own_name(filter)
-        || arguments.filter.as_deref().is_some_and(pairing::is_name_of_a_release);
-    let needs_filter = replacement.is_some() || (is_ours && is_wanted(filter));
+    let needs_filter = replacement.is_some()
+        || (has_release_name(filter, arguments) && is_wanted(filter, users_files, arguments));
     let mut secrets = secret_variables(&new.rules).map_err(|error| error.to_string())?;
-    secrets.retain(|variable| is_wanted(variable));
+    secrets.retain(|variable| is_wanted(variable, users_files, arguments));
 
     let mut notes = Vec::from_iter(replacement.map(|replacement| replacement.note));
     if arguments.files.is_some() && arguments.filter.is_none() && !needs_filter {
@@ -77,6 +73,23 @@ pub(super) fn write(
         notes.push("Envoy seeks the filter where it starts. --filter sets another path".to_owned());
     }
     Ok(notes)
+}
+
+/// An unchanged configuration needs no new files, unless `--files` asks for them.
+fn may_need_files(users_files: &UsersFiles, arguments: &EnvoyConfigArguments) -> bool {
+    arguments.files.is_some() || users_files.is_changed()
+}
+
+/// Whether to write the filter's file or the secret's variable of this `name`. Envoy already has
+/// those that the old configuration mentions, so only `--files` asks for them.
+fn is_wanted(name: &str, users_files: &UsersFiles, arguments: &EnvoyConfigArguments) -> bool {
+    arguments.files.is_some() || !users_files.mentioned(name)
+}
+
+/// We only write a filter under one of the names that Latchkey's releases use.
+fn has_release_name(filter: &str, arguments: &EnvoyConfigArguments) -> bool {
+    pairing::is_own_name(filter)
+        || arguments.filter.as_deref().is_some_and(pairing::is_name_of_a_release)
 }
 
 /// Where the filter and the secret go. A pipe has no folder, and a diff writes nothing.
