@@ -8,10 +8,10 @@
 //! pauses. So if servers have used two copies side by side, the later stamp can seem to include the
 //! earlier one. That is why the keys themselves must agree too.
 
-use std::collections::BTreeSet;
-
+use super::restore::is_same_try;
 use super::{Found, joined};
-use crate::record::{CompletedBy, Fence, Record, State};
+use crate::record::{CompletedBy, Record, State};
+use crate::time::StoreTime;
 
 /// One of the two stores of a move.
 #[derive(Clone, Debug)]
@@ -38,7 +38,7 @@ pub enum Keys {
     None,
     /// The other store knows at least as much about each key.
     AllInOther,
-    /// The other store lacks only operators' decisions, and stops the retries of these keys.
+    /// The other store lacks only operators' decisions, without which no further retry runs.
     SomeDecidedHere,
     /// The other store lacks nothing, but has since released, resolved or deleted a key whose
     /// retries this store stops.
@@ -65,32 +65,41 @@ impl Keys {
     }
 }
 
-/// Whether `own` differs from `other` by no request, but only by an operator's decision about a key
-/// that `other` protects. On a copy, that decision may have been practice. So a merge leaves it out.
+/// Whether `own` adds no attempt to `other`, but only an operator's decision that would weaken it.
+/// On a copy, that decision may have been practice. So a merge leaves it out.
 #[must_use]
 pub fn only_adds_decision(own: &Record, other: &Record) -> bool {
-    latest_attempts(own) == latest_attempts(other)
-        && decisions(own) > decisions(other)
-        && !lets_request_run(other)
+    let is_known = |tried: &Record| {
+        other.tries().any(|theirs| is_same_try(tried, theirs) && tried.fence <= theirs.fence)
+    };
+    if !own.tries().all(is_known) {
+        return false;
+    }
+
+    // A result stops retries that would run otherwise, so it weakens only a protected key.
+    let adds_result = results_by_operator(own) > results_by_operator(other);
+    freed_by_operator(own) > freed_by_operator(other) || (adds_result && !lets_request_run(other))
 }
 
-fn latest_attempts(record: &Record) -> BTreeSet<Fence> {
-    record.tries().map(|tried| tried.fence).collect()
-}
-
-/// How many of the record's tries an operator has released, reopened or resolved.
-fn decisions(record: &Record) -> usize {
-    let freed = record.tries().filter(|tried| {
+/// How many of the record's tries an operator has released or reopened.
+fn freed_by_operator(record: &Record) -> usize {
+    let is_freed = |tried: &&Record| {
         tried.is_reopened() || matches!(tried.own_state(), State::Retryable { released: true, .. })
-    });
-    freed.count() + results_by_operator(record)
+    };
+    record.tries().filter(is_freed).count()
 }
 
-/// Whether the key's next retry runs, or the order may be paid by another key.
+/// Whether a request for the key or the order will run without anybody's decision, now or once a
+/// lease or a call has ended.
 fn lets_request_run(record: &Record) -> bool {
-    let waits_for_retry =
-        matches!(record.state, State::Retryable { .. }) && !record.has_used_all_attempts();
-    waits_for_retry || (record.is_order() && record.frees_order())
+    let after_all_calls = StoreTime(u64::MAX);
+    let is_taken_over = matches!(record.state, State::InProgress { .. })
+        && !record.terms.on_ambiguous.holds()
+        && !record.has_used_all_attempts();
+
+    record.lets_retry_run(after_all_calls)
+        || is_taken_over
+        || (record.is_order() && record.frees_order())
 }
 
 /// How many results an operator has recorded: at most one for a key, and one for each key of an
@@ -183,7 +192,6 @@ mod tests {
     use super::MovePlan::{CloseSource, RefillTarget};
     use super::*;
     use crate::data_loss::{Cause, Loss, StoreStamp};
-    use crate::time::StoreTime;
 
     fn store(id: u64, writes: impl IntoIterator<Item = u64>, keys: Keys) -> MoveSide {
         let mut stamp = StoreStamp::new(id, StoreTime(1));

@@ -56,7 +56,7 @@ pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
 /// is not enough, because it changes when a running execution restores its record. Suspected
 /// duplicates in `history` are ignored: a server that finds a data loss adds them to a record that
 /// they did not come from.
-fn is_same_try(backup: &Record, present: &Record) -> bool {
+pub(super) fn is_same_try(backup: &Record, present: &Record) -> bool {
     let is_earlier_attempt = |past: &Past| past.fence == backup.fence && !past.suspected;
     (backup.created_at == present.created_at && backup.try_key() == present.try_key())
         || (backup.execution, backup.fence) == (present.execution, present.fence)

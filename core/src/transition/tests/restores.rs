@@ -1,6 +1,6 @@
 //! Joining two copies of a key that have gone different ways.
 
-use super::fixture::{HOLD, SECOND, Store, claim, failure, granted, order_claim};
+use super::fixture::{HOLD, REEXECUTE, SECOND, Store, claim, failure, granted, order_claim};
 use crate::data_loss::{Keys, joined, only_adds_decision};
 use crate::operation::{Claim, Fail, FailKind, FilterEvent, Reply};
 
@@ -76,4 +76,29 @@ fn a_merge_takes_the_retry_of_a_released_key_but_not_the_release_alone() {
         assert!(!only_adds_decision(copy.the_record(), live.the_record()));
         assert_eq!(Keys::compare(copy.the_record(), live.the_record()), Keys::SomeOnlyHere);
     }
+}
+
+#[test]
+fn a_merge_leaves_out_a_result_that_knows_nothing_of_a_later_attempt() {
+    let mut live = Store::new();
+    attempt(&mut live, &claim(1, HOLD), false);
+    let mut copy = live.clone();
+    live.release(true);
+    attempt(&mut live, &claim(2, HOLD), false);
+
+    copy.pass(SECOND);
+    copy.resolve_as_failed();
+    assert!(only_adds_decision(copy.the_record(), live.the_record()));
+}
+
+#[test]
+fn a_merge_takes_a_result_without_which_a_retry_would_run() {
+    let mut live = Store::new();
+    granted(live.claim(claim(1, REEXECUTE)));
+    let mut copy = live.clone();
+
+    copy.pass(SECOND);
+    copy.resolve(true);
+    assert!(!only_adds_decision(copy.the_record(), live.the_record()));
+    assert!(joined(copy.the_record(), live.the_record()).is_some());
 }

@@ -53,6 +53,7 @@ pub(super) async fn examine(
         prepared.is_some() && found.stamp.is_some() && verdict != Verdict::Another;
     let switch = Switch { target, settings, found: &found, is_in_use, is_prepared_store, expected };
     for old in former_stores(settings, data_dir, variables)? {
+        switch.ensure_no_decisions_since(&old).await?;
         if let Some(why) = switch.obstacle_at(&old).await {
             return Err(refusal(&why));
         }
@@ -77,22 +78,29 @@ struct Switch<'a> {
 }
 
 impl Switch<'_> {
+    /// Fails if the target is a copy of `old` on which operators have decided keys. Only a person
+    /// knows whether that was practice, and a move asks.
+    async fn ensure_no_decisions_since(&self, old: &StoreUrl) -> Result<(), Failure> {
+        let new = &self.target.url;
+        let may_be_copy = self.found.has_data && old.address() != new.address();
+        if !may_be_copy || !copy_has_decided_keys(old, new).await? {
+            return Ok(());
+        }
+
+        Err(refusal(&format!(
+            "{new} has released, resolved or deleted keys that {old} protects. If that was \
+             practice, their retries would run again. To compare both stores, {}\nThen run \
+             `latchkey init` again, with the store that you have kept",
+            how_to_move(old, new)
+        )))
+    }
+
     /// Why the former store `old` forbids the switch, with advice. `None` if it does not.
     async fn obstacle_at(&self, old: &StoreUrl) -> Option<String> {
         let Self { target, settings, .. } = *self;
         let address = old.address();
         if address == target.url.address() {
             return None;
-        }
-
-        if !self.is_prepared_store && copy_has_decided_keys(old, &target.url).await {
-            return Some(format!(
-                "{} has released, resolved or deleted keys that {address} protects. If that was \
-                 practice, their retries would run again. To compare both stores, {}\nThen \
-                 run `latchkey init` again, with the store that you have kept",
-                target.url,
-                how_to_move(old, &target.url)
-            ));
         }
 
         // An old copy of `old`, as from a trial, has no data of its own: a move fills it again.
@@ -212,8 +220,9 @@ fn former_stores(
 
 fn warn_of_gone(address: &str) {
     print_aside(&format!(
-        "The former address, {address}, has no keys, or cannot be read. If that is a separate store, \
-         and was used after this copy was made, stop: retries of its payments would run again.\n"
+        "The former address, {address}, has no keys, or cannot be read. If that is a separate \
+         store, and was used after this copy was made, stop: retries of its requests would run \
+         again.\n"
     ));
 }
 
@@ -238,10 +247,10 @@ fn advice(old: &StoreUrl, target: &Target, settings: &Settings, has_own_data: bo
     let how_to_move = how_to_move(old, &target.url);
     if has_own_data {
         return format!(
-            "The new store has data too, so do not empty it.{separate}To join the two, stop the old store's servers, \
-             and add its keys with `latchkey store backup` and `latchkey store restore --merge`. A trial copy on \
-             which nobody has paid needs no merge. Next, to close the old store, {how_to_move}\nThen {}, and run \
-             `latchkey init` again",
+            "The new store has data too, so do not empty it.{separate}To join the two, stop the \
+             old store's servers, and add its keys with `latchkey store backup` and `latchkey \
+             store restore --merge`. A trial copy that has served no real requests needs no merge. \
+             Next, to close the old store, {how_to_move}\nThen {}, and run `latchkey init` again",
             how_to_leave(old, settings)
         );
     }

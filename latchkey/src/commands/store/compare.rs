@@ -79,21 +79,21 @@ pub(super) async fn side(own: &Opened, other: &Opened) -> Result<MoveSide, Failu
 }
 
 /// Whether `copy` has all that `original` has, but has since released, resolved or deleted a key
-/// that `original` protects. False if `original` has moved, or if a store cannot be read.
-pub(crate) async fn copy_has_decided_keys(original: &StoreUrl, copy: &StoreUrl) -> bool {
-    let compare = async || -> Result<bool, Failure> {
-        let original = Opened::to_read(original.clone().existing()).await?;
-        let copy = Opened::at(copy.clone().existing()).await?;
-        let in_original = original.find().await?;
-        let in_copy = copy.find().await?;
+/// that `original` protects. False if `original` has moved, or cannot be opened.
+pub(crate) async fn copy_has_decided_keys(
+    original: &StoreUrl,
+    copy: &StoreUrl,
+) -> Result<bool, Failure> {
+    let Ok(original) = Opened::to_read(original.clone().existing()).await else { return Ok(false) };
+    let Ok(in_original) = original.find().await else { return Ok(false) };
+    let copy = Opened::at(copy.clone().existing()).await?;
+    let in_copy = copy.find().await?;
 
-        // A decision needs a server, which changes the stamp. That saves reading a fresh copy.
-        if in_copy.stamp == in_original.stamp || !in_copy.includes(&in_original) {
-            return Ok(false);
-        }
-        Ok(side(&original, &copy).await?.keys == Keys::SomeDecidedInOther)
-    };
-    compare().await.unwrap_or(false)
+    // A decision needs a server, which changes the stamp. That saves reading a fresh copy.
+    if in_copy.stamp == in_original.stamp || !in_copy.includes(&in_original) {
+        return Ok(false);
+    }
+    Ok(side(&original, &copy).await?.keys == Keys::SomeDecidedInOther)
 }
 
 /// The stores that `init` has prepared for this machine's servers.

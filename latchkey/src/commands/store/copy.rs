@@ -148,9 +148,10 @@ fn unconfirmed_decisions(kept: &Opened, dropped: &Opened, kept_keys: Keys) -> Fa
     let advice = if kept_keys == Keys::SomeOnlyHere {
         format!(
             "If all decisions were real, add --keep-decisions. If any was practice, keep {dropped}. \
-             {kept} also has keys of its own, so if clients have paid through it, first add its \
-             `latchkey store backup` to {dropped} with `latchkey store restore --merge`, which \
-             leaves the decisions out. Then move {kept} to {dropped}."
+             {kept} also has keys of its own. If those are only tests, discard it. If clients have \
+             used it, add its `latchkey store backup` to {dropped} with `latchkey store restore \
+             --merge`, and then move it there. The merge leaves out decisions about keys that \
+             {dropped} protects."
         )
     } else {
         format!(
@@ -175,10 +176,10 @@ fn still_served(store: &Opened) -> Failure {
 
 fn not_empty(target: &Opened) -> Failure {
     Failure::NotDone(format!(
-        "{} has a server, keys or tokens. Nothing was changed. Name an empty store, unless your \
-         clients have paid through this one. In that case, add to it with `latchkey store backup` \
-         and `latchkey store restore --merge`. After a merge, \
-         close the old store with `latchkey store copy --move`.",
+        "{} has a server, keys or tokens. Nothing was changed. Name an empty store, unless this \
+         one has served real requests. In that case, add to it with `latchkey store backup` and \
+         `latchkey store restore --merge`. After a merge, close the old store with `latchkey store \
+         copy --move`.",
         target.url
     ))
 }

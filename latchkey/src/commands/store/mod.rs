@@ -69,9 +69,12 @@ pub enum StoreCommand {
     Restore {
         /// A file from `latchkey store backup`, or a whole copy of a SQLite store
         file: PathBuf,
-        /// Also accept a backup of another store, and leave out its decisions about keys that this store protects
+        /// Also accept a backup of another store
         #[arg(long)]
         merge: bool,
+        /// With --merge: also take the backup's releases and results for keys that this store protects
+        #[arg(long, requires = "merge")]
+        keep_decisions: bool,
         /// The store.
         #[command(flatten)]
         store: StoreArguments,
@@ -124,7 +127,11 @@ pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
             copy::copy(from, to, options, *json).await
         }
         StoreCommand::Backup { file, store } => copy::backup(file, store).await,
-        StoreCommand::Restore { file, merge, store } => restore::restore(file, *merge, store).await,
+        StoreCommand::Restore { file, merge, keep_decisions, store } => {
+            let options =
+                restore::RestoreOptions { merge: *merge, keep_decisions: *keep_decisions };
+            restore::restore(file, options, store).await
+        }
         StoreCommand::Check(store) => inspect::check(store).await,
         StoreCommand::Size(store) => inspect::size(store).await,
         StoreCommand::Acknowledge { reason, store } => {

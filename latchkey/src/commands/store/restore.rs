@@ -60,12 +60,19 @@ struct Key {
     upstream_key: String,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct RestoreOptions {
+    /// Whether a backup of another store is accepted.
+    pub(super) merge: bool,
+    /// The operator confirms the decisions about keys that only that backup has.
+    pub(super) keep_decisions: bool,
+}
+
 /// Adds the backup in `file` to the store, records which period is still lost, and prints the
-/// report. Only with `merge` does it accept a backup of another store. That may be a trial copy, so
-/// its operators' decisions then change no key that this store protects.
+/// report.
 pub(super) async fn restore(
     file: &Path,
-    merge: bool,
+    RestoreOptions { merge, keep_decisions }: RestoreOptions,
     arguments: &StoreArguments,
 ) -> Result<(), Failure> {
     let backup = Opened::file(file)?;
@@ -128,7 +135,9 @@ pub(super) async fn restore(
     let written_at_us = stamp.written_at_us();
     let tokens_before = token::all(&driver).await?;
     let removed = to.name_in_error(removed_since(&driver, written_at_us)).await?;
-    let mut report = add_entries(&backup, &to, &driver, &removed, merge).await?;
+    // The other store may be a trial copy, on which operators have practised.
+    let distrusts_decisions = merge && !keep_decisions;
+    let mut report = add_entries(&backup, &to, &driver, &removed, distrusts_decisions).await?;
     match filling {
         Some(filling) => {
             // The empty store lacks all that has happened since the backup.
@@ -210,7 +219,7 @@ async fn add_entries(
     to: &Opened,
     driver: &Driver,
     removed: &[AuditEntry],
-    merge: bool,
+    distrusts_decisions: bool,
 ) -> Result<Report, Failure> {
     // An entry's name is 64 hex digits: a key's identity, or a token's id padded with zeros.
     let subjects = removed.iter().filter_map(|entry| entry.subject.as_ref());
@@ -221,7 +230,7 @@ async fn add_entries(
         // Users may have signed out since.
         page.retain(|entry| entry.collection != Collection::Sessions);
         page.retain(|entry| !removed_names.contains(&format!("{:?}", entry.name)));
-        let conflicts = Conflicts { distrusts_decisions: merge, ..Conflicts::default() };
+        let conflicts = Conflicts { distrusts_decisions, ..Conflicts::default() };
         add_page(page, to, driver, conflicts, &mut report).await
     };
     backup.read("Restoring", write).await?;
@@ -364,7 +373,7 @@ impl Report {
         );
         text += &key_list(
             "Keys that were decided only in the backup, which may have been practice. They stay \
-             as they were. If a decision was real, make it again",
+             as they were. If all were real, repeat the command with --keep-decisions",
             &self.decisions_left_out,
         );
 

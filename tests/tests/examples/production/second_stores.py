@@ -111,7 +111,7 @@ def practice():
 
 
 def practice_on_stuck_keys(site):
-    """Leaves a server running on a copy, in which one stuck key is released, one resolved, and one payment deleted."""
+    """Leaves a server running on a copy, in which two stuck keys are released, and one payment is deleted."""
     site.variables["LATCHKEY_ADMIN_TOKEN"] = site.run(f"init --store {OLD}").stdout.strip()
     site.pay("a", keeps_serving=True)
     for key in "xy":
@@ -121,8 +121,7 @@ def practice_on_stuck_keys(site):
     site.run(f"store copy {OLD} {REDIS}")
     site.serve(port=site.port, flags=f"--store {REDIS} --store-must-exist=false", **site.secrets())
     confirmed = "--client acme --reason practice --yes"
-    site.run(f"keys release x {confirmed}")
-    site.run(f"keys resolve y --status 402 {confirmed}")
+    site.run(f"keys release x y {confirmed}")
     until("the key is deleted", lambda: site.run(f"keys delete a {confirmed}", None).returncode == 0, pause_s=0.5)
 
 
@@ -151,6 +150,7 @@ def practice_and_payments():
         site.expect_closed(REDIS)
 
         site.run("store acknowledge --reason merged")
+        site.run("token confirm")
         site.pay("c", paid="abxy", keeps_serving=True)
         stuck = json.loads(site.run("keys list --stuck --json").stdout)["keys"]
         assert sorted(key["key"] for key in stuck) == ["x", "y"], stuck
