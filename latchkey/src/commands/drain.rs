@@ -36,7 +36,7 @@ pub struct DrainArguments {
 }
 
 pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
-    let outcome = drain(arguments).await.map_err(|error| {
+    let (drain, outcome) = drain(arguments).await.map_err(|error| {
         Failure::Unreachable(format!(
             "{error:#}. Pass the address under `admin` in Envoy's file. If it has none, stop the \
              traffic to Envoy yourself, and wait until your slowest request has ended \
@@ -46,6 +46,11 @@ pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
 
     match outcome {
         Outcome::Drained { .. } if arguments.stop => {
+            drain.stop_envoy().await.map_err(|error| {
+                Failure::Unreachable(format!(
+                    "{error:#}. Check that its process has ended, and then start Envoy."
+                ))
+            })?;
             print("Drained and stopped. Start Envoy now, unless its supervisor does that.\n")
         }
         Outcome::Drained { has_connections: false } => {
@@ -67,7 +72,7 @@ pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn drain(arguments: &DrainArguments) -> anyhow::Result<Outcome> {
+async fn drain(arguments: &DrainArguments) -> anyhow::Result<(Drain, Outcome)> {
     let admin = EnvoyAdmin::new(&arguments.envoy);
     let drain = Drain::new(admin, *arguments.timeout, show_progress).await?;
 
@@ -76,11 +81,7 @@ async fn drain(arguments: &DrainArguments) -> anyhow::Result<Outcome> {
 
     print_aside("Closing Envoy's listeners.\n");
     let outcome = drain.finish().await?;
-
-    if arguments.stop && matches!(outcome, Outcome::Drained { .. }) {
-        drain.stop_envoy().await?;
-    }
-    Ok(outcome)
+    Ok((drain, outcome))
 }
 
 fn show_progress(work: &str) {

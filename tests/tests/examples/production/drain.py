@@ -141,6 +141,8 @@ def admin_proxy(gateway, stop_envoy):
         def forward(self):
             if self.path == "/quitquitquit":
                 stop_envoy()
+            if self.server.hangs_up:
+                return None
             if self.server.refuses or self.path == "/quitquitquit":
                 return self.send_error(403)
             response = Call(gateway.admin, f"{self.command} {self.path}").response()
@@ -154,7 +156,7 @@ def admin_proxy(gateway, stop_envoy):
             pass
 
     proxy = HTTPServer(("127.0.0.1", 0), Handler)
-    proxy.refuses = False
+    proxy.refuses = proxy.hangs_up = False
     threading.Thread(target=proxy.serve_forever, daemon=True).start()
     return proxy
 
@@ -169,6 +171,10 @@ def supervised():
 
         proxy = admin_proxy(gateway, stop_envoy=lambda: setattr(proxy, "refuses", True))
         gateway.run(f"drain --envoy 127.0.0.1:{proxy.server_port} --stop", 3, "may not have stopped")
+
+        gateway.restart_envoy()
+        proxy = admin_proxy(gateway, stop_envoy=lambda: setattr(proxy, "hangs_up", True))
+        gateway.run(f"drain --envoy 127.0.0.1:{proxy.server_port} --stop", 3, "Check that its process has ended")
 
 
 def without_gauges():
