@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context as _, ensure};
 use futures_util::future::try_join_all;
@@ -23,27 +24,39 @@ fn order_count() -> usize {
     size(40, 200)
 }
 
-/// No gateway waits longer than 3 s for its server, which a busy machine can exceed. The request was then not sent, and
-/// its error says to retry.
-async fn send_patiently(request: &Request, to: SocketAddr) -> anyhow::Result<Response> {
-    for _ in 0..3 {
-        let response = request.send(to).await?;
-        if response.problem().as_deref() != Some("idempotency-state-unavailable") {
-            return Ok(response);
-        }
-        tokio::time::sleep(response.retry_after().context("no retry is invited")?).await;
-    }
-    request.send(to).await
+/// One stall of the machine rejects all requests that are running. Many more are a fault.
+const REPEATS_MAX: usize = 150;
+
+/// Sends requests through two gateways.
+struct Crowd {
+    gateways: [SocketAddr; 2],
+    repeats: AtomicUsize,
 }
 
-async fn pay_with_all_keys(order: usize, gateways: [SocketAddr; 2]) -> anyhow::Result<()> {
+impl Crowd {
+    /// No gateway waits longer than 3 s for its server, which a busy machine can exceed. The
+    /// request was then not sent, and its error says to retry.
+    async fn send(&self, request: &Request, sender: usize) -> anyhow::Result<Response> {
+        loop {
+            let response = request.send(self.gateways[sender % 2]).await?;
+            let is_unavailable =
+                response.problem().as_deref() == Some("idempotency-state-unavailable");
+            if !is_unavailable || self.repeats.fetch_add(1, Ordering::Relaxed) >= REPEATS_MAX {
+                return Ok(response);
+            }
+            tokio::time::sleep(response.retry_after().context("no retry is invited")?).await;
+        }
+    }
+}
+
+async fn pay_with_all_keys(order: usize, crowd: &Crowd) -> anyhow::Result<()> {
     let pay = async |key: usize| {
         // Some keys bring the same request, and some another one.
         let amount = 1200 + key % 3;
         let body =
             json!({ "amount": amount, "currency": "EUR", "reference": format!("order-{order}") });
         let request = Request::post("/direct").key(&format!("key-{order}-{key}")).json(&body);
-        send_patiently(&request, gateways[key % 2]).await
+        crowd.send(&request, key).await
     };
     let mut first_responses = 0;
     for response in try_join_all((0..KEYS).map(pay)).await? {
@@ -58,18 +71,16 @@ async fn pay_with_all_keys(order: usize, gateways: [SocketAddr; 2]) -> anyhow::R
 }
 
 /// Of the five tabs of each session, two are double clicks.
-async fn check_out_in_five_tabs(carts: &Carts, gateways: [SocketAddr; 2]) -> anyhow::Result<()> {
-    let open_tab = async |cart, tab: usize, to| {
-        let response = send_patiently(&check_out(cart, tab % 3), to).await?;
+async fn check_out_in_five_tabs(carts: &Carts, crowd: &Crowd) -> anyhow::Result<()> {
+    let open_tab = async |cart, tab: usize| {
+        let response = crowd.send(&check_out(cart, tab % 3), tab).await?;
         ensure!(
             response.json()["request"] == json!({ "cart": cart, "card": tab % 3 }),
             "cart {cart} got {response}"
         );
         Ok(())
     };
-    let session = async |cart| {
-        try_join_all((0..5).map(|tab| open_tab(cart, tab, gateways[tab % 2]))).await.map(drop)
-    };
+    let session = async |cart| try_join_all((0..5).map(|tab| open_tab(cart, tab))).await.map(drop);
     stream::iter(0..100).map(Ok).try_for_each_concurrent(size(AT_ONCE, 25), &session).await?;
     let all = carts.all().await;
     ensure!(
@@ -94,8 +105,9 @@ async fn each_order_is_charged_once(kind: StoreKind, url: impl FnOnce(String) ->
         let mut a = Side::start(stage, "a", &url, once).await?;
         let mut b = Side::start(stage, "b", &url, once).await?;
         let gateways = [a.gateway().address(), b.gateway().address()];
+        let crowd = Crowd { gateways, repeats: AtomicUsize::new(0) };
         let orders = stream::iter(0..order_count()).map(Ok);
-        orders.try_for_each_concurrent(AT_ONCE, |order| pay_with_all_keys(order, gateways)).await?;
+        orders.try_for_each_concurrent(AT_ONCE, |order| pay_with_all_keys(order, &crowd)).await?;
 
         let mut charges = BTreeMap::<_, usize>::new();
         for execution in stage.all_executions().await? {
@@ -105,7 +117,7 @@ async fn each_order_is_charged_once(kind: StoreKind, url: impl FnOnce(String) ->
             charges.len() == order_count() && charges.values().all(|count| *count == 1),
             "{charges:?}"
         );
-        check_out_in_five_tabs(&carts, gateways).await
+        check_out_in_five_tabs(&carts, &crowd).await
     })
     .await;
 }
