@@ -8,6 +8,8 @@
 //! rule and status. In the fields' names, a *run* is a burst of errors, and a *rerun* is an
 //! operator's decision to let the keys with that error run again.
 
+use std::collections::BTreeMap;
+
 use latchkey_core::time::{SECOND_US, StoreTime};
 use latchkey_core::transition::stored_error::is_error_or_redirect;
 use parking_lot::Mutex;
@@ -25,6 +27,9 @@ pub const GROUPS_MAX: usize = 256;
 
 /// How long the replay count of a rule and status is kept after its last change.
 const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
+
+/// For how many minutes a group says how often its status was stored.
+const STORED_MINUTES_MAX: usize = 15;
 
 /// The counts of all rules and statuses are in one list, so the list needs no name.
 const ONLY_LIST: &[u8] = &[];
@@ -51,6 +56,9 @@ pub struct Replays {
     pub run: u64,
     /// When the last error of the latest burst was stored, or 0.
     pub run_at_us: u64,
+    /// How many requests got this error status, by the start of their minute in s. It has only the
+    /// latest minutes with such an error.
+    pub stored: BTreeMap<u64, u64>,
 }
 
 impl Replays {
@@ -63,7 +71,8 @@ impl Replays {
     }
 
     fn changed_at(&self) -> StoreTime {
-        StoreTime(self.last_at_us.max(self.rerun_at_us).max(self.run_at_us))
+        let stored_at_us = self.stored.keys().last().map_or(0, |start_s| start_s * SECOND_US);
+        StoreTime(self.last_at_us.max(self.rerun_at_us).max(self.run_at_us).max(stored_at_us))
     }
 
     /// Merges `later`, a newer update of the same group, into these counts.
@@ -84,6 +93,14 @@ impl Replays {
         self.run = self.run.saturating_add(later.run);
         self.run_at_us = self.run_at_us.max(later.run_at_us);
         self.rerun_at_us = self.rerun_at_us.max(later.rerun_at_us);
+
+        for (start_s, errors) in &later.stored {
+            let stored = self.stored.entry(*start_s).or_default();
+            *stored = stored.saturating_add(*errors);
+        }
+        while self.stored.len() > STORED_MINUTES_MAX {
+            self.stored.pop_first();
+        }
     }
 }
 
@@ -139,7 +156,7 @@ impl ReplayedErrors {
     /// Counts the replayed errors and redirects, and the bursts of errors, among `notes`: the
     /// operations that this server has just answered.
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
-        self.note_bursts(now, notes);
+        self.note_stored(now, notes);
 
         for (who, status) in notes.iter().filter_map(Note::replay) {
             if !is_error_or_redirect(status) {
@@ -156,22 +173,20 @@ impl ReplayedErrors {
         }
     }
 
-    /// Counts the errors in `notes` that belong to a burst of one stored error status.
-    fn note_bursts(&self, now: StoreTime, notes: &[Note]) {
+    /// Counts the stored errors in `notes`, and those of them that belong to a burst of one status.
+    fn note_stored(&self, now: StoreTime, notes: &[Note]) {
         for who in notes.iter().filter_map(Note::completion) {
             let mut bursts = self.bursts.lock();
             let errors_in_burst = bursts.note(&who.namespace, &who.rule, who.error_status, now);
+            let Some(status) = who.error_status else { continue };
 
-            if errors_in_burst > 0
-                && let Some(status) = who.error_status
-            {
-                let errors = Replays {
-                    run: errors_in_burst,
-                    run_at_us: now.0,
-                    ..Replays::empty(&who.namespace, &who.rule, status)
-                };
-                self.groups.add(ONLY_LIST, now, |groups| groups.add(&errors));
-            }
+            let errors = Replays {
+                run: errors_in_burst,
+                run_at_us: if errors_in_burst > 0 { now.0 } else { 0 },
+                stored: BTreeMap::from([(Width::Minute.start(now.0 / SECOND_US), 1)]),
+                ..Replays::empty(&who.namespace, &who.rule, status)
+            };
+            self.groups.add(ONLY_LIST, now, |groups| groups.add(&errors));
         }
     }
 

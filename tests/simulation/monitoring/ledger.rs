@@ -210,7 +210,7 @@ impl Run {
         if self.site.server.link.condition() == Condition::WithoutStore {
             let says_why = status["detail"]
                 .as_str()
-                .is_some_and(|detail| detail.contains("new payments fail"));
+                .is_some_and(|detail| detail.contains("new requests fail"));
             return if status["status"] == 503 && says_why {
                 Ok(())
             } else {

@@ -1,11 +1,13 @@
 //! What operators see, compared with what clients get. One server, and gateways whose requests a test writes itself.
 //!
-//! `codes` provokes every error. `status` tests which situations raise an alert. `events` has the results of
-//! two deliveries with one id. `ledger` judges the status in days that seeds choose (`day`).
+//! `codes` provokes every error. `status` tests which situations raise an alert. `errors` does
+//! that for a plain API's 4xx and 5xx. `events` has the results of two deliveries with one id. `ledger` judges the status
+//! in days that seeds choose (`day`).
 
 mod codes;
 mod conflicts;
 mod day;
+mod errors;
 mod events;
 pub(crate) mod ledger;
 pub(crate) mod reports;

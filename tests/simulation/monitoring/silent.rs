@@ -65,3 +65,32 @@ async fn a_restarted_gateway_is_not_silent_although_no_request_follows() {
     site.start_gateway(configuration(&[rule("payments", &json!({}))])).await;
     assert!(!is_missed(&site).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn half_a_minute_of_history_shows_a_cut_off_gateway_wherever_its_buckets_begin() {
+    for offset_s in 0..10 {
+        for (later_payers, expected) in [(1, true), (2, false)] {
+            let mut site = two_gateways().await;
+            site.pass(offset_s).await;
+            pay(&mut site, 30, &[(0, "shop"), (1, "shop")]).await;
+            site.cut_off.insert(0);
+
+            let payers = vec![(1, "shop"); later_payers];
+            pay(&mut site, 90, &payers).await;
+            for _ in 0..6 {
+                pay(&mut site, 5, &payers).await;
+                assert_eq!(is_missed(&site).await, expected, "offset of {offset_s} s");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_gateway_is_not_missed_when_traffic_falls_later() {
+    let mut site = two_gateways().await;
+    pay(&mut site, 60, &[(0, "shop"), (1, "shop")]).await;
+    site.stopped.insert(0);
+    pay(&mut site, 90, &[(1, "shop"), (1, "shop")]).await;
+    pay(&mut site, 200, &[(1, "shop")]).await;
+    assert!(!is_missed(&site).await);
+}

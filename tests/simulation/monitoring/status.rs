@@ -343,7 +343,7 @@ async fn a_calm_status_counts_one_payment_once_however_often_it_is_retried() {
         assert_eq!(status.findings, [], "{answer}");
         assert_eq!(
             status.evidence,
-            "120 of 121 payments succeeded in 15 minutes, the last one 20 s ago"
+            "120 of 121 requests succeeded in 15 minutes, the last one 20 s ago"
         );
     }
 }
@@ -396,6 +396,9 @@ async fn under_a_fixed_client_a_broken_pod_is_urgent_and_a_limited_bot_is_not() 
         let mut shop =
             Shop::with_rule(&json!({"client": {"fixed": "all"}, "outcomes": {"not_done": [503]}}))
                 .await;
+        for _ in 0..60 {
+            shop.second(&|number| vec![payment(number), payment(1_000 + number)]).await;
+        }
         for _ in 0..40 {
             shop.second(&|number| {
                 vec![

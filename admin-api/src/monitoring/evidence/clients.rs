@@ -1,9 +1,11 @@
-//! Counts the failed payments of one client under one rule, so that the status page can say whether
-//! payments fail.
+//! Counts the failed requests of one client under one rule, for the status page.
 //!
-//! The statistics count requests, but one payment can have many retries. So each retry *takes back*
-//! one earlier failure ([`Series::without`]), and a payment counts once. A [`Series`] is a number
-//! of requests over time.
+//! The statistics count each attempt, but one key can have many retries. So each retry *takes back*
+//! one earlier failure ([`Series::without`]), and a key counts once. A [`Series`] is a number of
+//! requests over time.
+//!
+//! A failure is a *refusal* if the service has answered with a 4xx, and an *error* otherwise. A
+//! *fault* is an error that no caller can have caused, such as a 5xx.
 //!
 //! Bots must not raise an alarm. A *stranger* is a client without successes: a scanner, a bot, or a
 //! new customer. A *shared* client is one name for many callers.
@@ -18,10 +20,11 @@ use super::series::Series;
 /// An impatient client may time out several times before it gets its answer.
 const HANG_UPS_PER_ANSWER: u64 = 5;
 
-/// The statistics that a client keeps although they are no [`Setback`]. They tell payments from
+/// The statistics that a client keeps although they are no [`Setback`]. They tell requests from
 /// their retries, or explain other findings.
-pub(super) const ATTEMPTS: [Statistic; 7] = [
+pub(super) const ATTEMPTS: [Statistic; 8] = [
     Statistic::NotDone5xx,
+    Statistic::NotDoneWithoutError,
     Statistic::Failures,
     Statistic::UpstreamErrors,
     Statistic::ReExecutions,
@@ -30,13 +33,21 @@ pub(super) const ATTEMPTS: [Statistic; 7] = [
     Statistic::Result(RequestResult::Replayed),
 ];
 
+/// The gateway's own errors that are faults, although their request has not run.
+const GATEWAY_FAULTS: [Statistic; 2] = [
+    Statistic::Result(RequestResult::StateUnavailable),
+    Statistic::Result(RequestResult::GatewayOverloaded),
+];
+
 /// What one client's requests under one rule got in the last day.
 #[derive(Default)]
 pub(crate) struct Client {
     pub(crate) name: String,
     /// Many callers have this name, and some have succeeded. A bot may be among them.
     pub(super) is_shared: bool,
-    /// Responses that show that payments work. Redirects count, because many shops answer a payment
+    /// Its gateways may not report what responses mean, so each failed attempt may be an error.
+    pub(super) may_have_outdated_filter: bool,
+    /// Responses that show that requests work. Redirects count, because many shops answer a payment
     /// with one. So do requests behind an older filter, which does not report whether they were
     /// paid.
     pub(crate) successes: Series,
@@ -53,7 +64,7 @@ pub(super) enum Setback {
     Rejection,
     /// The request was sent to the service, and has failed or lost its client.
     Attempt,
-    /// The service has declined the payment.
+    /// The service has declined the request.
     Decline,
     /// A stopped duplicate or a redirect.
     Harmless,
@@ -83,45 +94,99 @@ impl Client {
         Series::sum_of(&[not_retried, other_unknown, self.of(&[Statistic::RefusedByService])])
     }
 
-    /// Its failed payments, without declines. A hang-up does not count if a replay has followed it,
-    /// and neither does a missing key under a shared name, which is a scanner's.
+    /// Its errors and refusals, without declines.
     pub(crate) fn failed(&self) -> Series {
-        use RequestResult::{Abandoned, KeyMissing, OrderCompleted};
-        let mut rejections: Vec<_> = self.counts.keys().copied().collect();
-        rejections.retain(|statistic| Setback::of(*statistic) == Some(Setback::Rejection));
-        if self.is_shared {
-            rejections.retain(|statistic| *statistic != Statistic::Result(KeyMissing));
-        }
-
-        // These responses reach a client that had hung up, and has retried.
-        let answers = self
-            .of(&[Statistic::Result(RequestResult::Replayed), Statistic::Result(OrderCompleted)]);
-        let abandoned =
-            self.of(&[Statistic::Result(Abandoned)]).without(&answers, HANG_UPS_PER_ANSWER);
-
-        let observed = self.of(&[Statistic::ObservedFailed]);
-        Series::sum_of(&[self.failed_at_service(), self.of(&rejections), abandoned, observed])
-    }
-
-    pub(crate) fn failed_or_declined(&self) -> Series {
         Series::sum_of(&[
-            self.failed(),
-            self.of(&[Statistic::Declined, Statistic::ObservedDeclined]),
+            self.failed_at_service(),
+            self.of(&GATEWAY_FAULTS),
+            self.rejected(),
+            self.abandoned(),
+            self.of(&[Statistic::ObservedFailed]),
         ])
     }
 
-    /// The failed payments that no caller can have caused. Each retry takes one back, so that a
-    /// payment counts once.
-    fn faults(&self) -> Series {
-        let faults = self.of(&[
-            Statistic::Unknown,
+    pub(crate) fn failed_or_declined(&self) -> Series {
+        Series::sum_of(&[self.failed(), self.declined()])
+    }
+
+    pub(super) fn declined(&self) -> Series {
+        self.of(&[Statistic::Declined, Statistic::ObservedDeclined])
+    }
+
+    /// Its failures without refusals.
+    pub(super) fn errors(&self) -> Series {
+        if self.may_have_outdated_filter {
+            return self.failed().without(&self.refused(), 1);
+        }
+        Series::sum_of(&[self.faults(), self.rejected(), self.abandoned()])
+    }
+
+    /// Requests in which the gateway has found a mistake. A missing key under a shared name does
+    /// not count, because it is a scanner's.
+    pub(super) fn rejected(&self) -> Series {
+        let mut rejections: Vec<_> = self.counts.keys().copied().collect();
+        rejections.retain(|statistic| Setback::of(*statistic) == Some(Setback::Rejection));
+        rejections.retain(|statistic| !GATEWAY_FAULTS.contains(statistic));
+        if self.is_shared {
+            let key_missing = Statistic::Result(RequestResult::KeyMissing);
+            rejections.retain(|statistic| *statistic != key_missing);
+        }
+        self.of(&rejections)
+    }
+
+    /// Hang-ups that no replay has followed.
+    fn abandoned(&self) -> Series {
+        use RequestResult::{Abandoned, OrderCompleted, Replayed};
+        let answers = self.of(&[Statistic::Result(Replayed), Statistic::Result(OrderCompleted)]);
+        self.of(&[Statistic::Result(Abandoned)]).without(&answers, HANG_UPS_PER_ANSWER)
+    }
+
+    /// Keys whose last attempt has ended with a fault.
+    pub(super) fn faults(&self) -> Series {
+        self.last_attempts().at_most(&self.attempts_with_fault())
+    }
+
+    /// Keys whose last attempt got a 4xx. An observing rule does not report what kind of failure a
+    /// request had, so all of its failures are among them.
+    pub(super) fn refused(&self) -> Series {
+        let retryable = self.last_attempts().without(&self.faults(), 1);
+        let others = self.of(&[Statistic::RefusedByService, Statistic::ObservedFailed]);
+        Series::sum_of(&[retryable, others])
+    }
+
+    /// The attempts that a retry could follow, unless one has. Statistics do not say what a retry
+    /// has followed, so faults and 4xx are taken back together.
+    fn last_attempts(&self) -> Series {
+        let attempts = Series::sum_of(&[
+            self.attempts_with_fault(),
+            self.with_4xx(Statistic::NotDone),
+            self.with_4xx(Statistic::Unknown),
+        ]);
+        attempts.without(&self.of(&[Statistic::ReExecutions, Statistic::Held]), 1)
+    }
+
+    pub(super) fn attempts_with_fault(&self) -> Series {
+        let unknown = self.of(&[Statistic::Unknown]).without(&self.with_4xx(Statistic::Unknown), 1);
+        let others = self.of(&[
             Statistic::NotDone5xx,
+            Statistic::NotDoneWithoutError,
             Statistic::Result(RequestResult::OutcomeUnknown),
             Statistic::Result(RequestResult::UpstreamUnavailable),
-            Statistic::Result(RequestResult::StateUnavailable),
-            Statistic::Result(RequestResult::GatewayOverloaded),
         ]);
-        faults.without(&self.of(&[Statistic::ReExecutions, Statistic::Held]), 1)
+        Series::sum_of(&[unknown, others, self.of(&GATEWAY_FAULTS)])
+    }
+
+    /// The part of the responses under `what` that had a 4xx, such as the 429 among `NotDone`, or
+    /// the 409 among `Unknown`.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other statistics count no refusal")]
+    pub(super) fn with_4xx(&self, what: Statistic) -> Series {
+        let other_statuses: &[Statistic] = match what {
+            Statistic::RefusedByService => &[],
+            Statistic::NotDone => &[Statistic::NotDone5xx, Statistic::NotDoneWithoutError],
+            Statistic::Unknown => &[Statistic::UpstreamErrors],
+            _ => return Series::default(),
+        };
+        self.of(&[what]).without(&self.of(other_statuses), 1)
     }
 
     /// The sum of these statistics.
@@ -136,7 +201,7 @@ impl Setback {
     pub(super) const fn of(what: Statistic) -> Option<Self> {
         use RequestResult::*;
         Some(match what {
-            // Only the retry of a payment that has already failed gets these.
+            // Only the retry of a request that has already failed gets these.
             Statistic::Result(RetryLater | OverBudget | AttemptsExhausted) => return None,
             Statistic::Result(RuleUnknown | RuleChanged | BodyUnavailable) => Self::Setup,
             Statistic::Result(UpstreamUnavailable | OutcomeUnknown | Abandoned)

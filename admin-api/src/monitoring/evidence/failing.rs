@@ -1,5 +1,5 @@
-//! The checks by which the status page says that the payments of a rule fail. `docs/status.md` has
-//! one sentence for each.
+//! The checks by which the status page says that the requests of a rule fail. `docs/status.md` has
+//! one sentence for each. The module `refusals` has the checks for the service's own 4xx.
 //!
 //! Each check compares failures with successes, both as a [`Series`] of requests over time. It
 //! returns `None` if it finds nothing. A *setback* is any way not to succeed, also a decline or a
@@ -16,7 +16,7 @@ use latchkey_state::statistics::{OTHERS, Statistic};
 
 use super::Level;
 use super::clients::{Client, Setback};
-use super::measures::{ENOUGH, Rise, high_share, in_a_row, rise};
+use super::measures::{CHANGE, ENOUGH, Mix, Rise, high_share, in_a_row, rise};
 use super::series::{MINUTE_S, STEP_S, Series};
 use super::traffic::RuleTraffic;
 
@@ -31,24 +31,58 @@ pub(crate) struct Failing<'a> {
     pub(crate) failed: u64,
     /// What most of these requests got, such as an error's code or `Declined`.
     pub(crate) leading: Statistic,
-    /// The client that has most of the failures. Empty if none has.
+    /// Whether most of the responses under `leading` had a 4xx.
+    pub(crate) is_4xx: bool,
+    /// The client that has most of the failures, and fails far more often than the others. Empty if
+    /// there is none.
     pub(crate) client: &'a str,
 }
+
+/// The failures that a check has counted for each client.
+pub(super) type ByClient<'a> = [(&'a Client, Series)];
 
 impl RuleTraffic {
     /// The most urgent finding of all checks.
     pub(crate) fn failing(&self, now_s: u64) -> Option<Failing<'_>> {
         let mut found = vec![self.a_tenth_fails(now_s), self.nobody_succeeds(now_s)];
+        found.extend(self.rising_refusals(now_s).into_iter().map(Some));
         found.extend(self.clients.values().map(|client| self.client_fails(client, now_s)));
+        found.push(self.only_rejections_come(now_s));
         let kinds =
             BTreeSet::from_iter(self.clients.values().flat_map(|client| client.counts.keys()));
         found.extend(kinds.into_iter().map(|what| self.one_kind_grows(*what, now_s)));
-        found.into_iter().flatten().min_by_key(|failing| failing.level)
+
+        let worst = found.into_iter().flatten().min_by_key(|failing| failing.level)?;
+        Some(self.without_false_blame(worst))
     }
 
-    /// Whether at least a tenth of the rule's payments fail.
+    /// Describes `failing` as the whole rule's if the other clients fared hardly better than the
+    /// one that it names. That client may only be the busiest, or the last to recover.
+    fn without_false_blame<'a>(&self, failing: Failing<'a>) -> Failing<'a> {
+        let Some(blamed) = self.clients.get(failing.client).filter(|_| failing.client != OTHERS)
+        else {
+            return failing;
+        };
+        let own_failures = blamed.of(&[failing.leading]);
+        let time = failing.since_s..own_failures.end_before(u64::MAX);
+        let own = Mix::of(&own_failures, &blamed.successes, &time);
+
+        let mut others = Mix { bad: 0, good: self.successes.sum(&time).saturating_sub(own.good) };
+        for client in self.clients.values().filter(|client| client.name != blamed.name) {
+            let failures = client.of(&[failing.leading]).sum(&time);
+            others.bad += if client.successes.total() == 0 { failures.min(1) } else { failures };
+        }
+        if others.bad == 0 || own.share() >= CHANGE * others.share() {
+            return failing;
+        }
+
+        let (all, _) = self.count(|client| client.counted(client.failed()));
+        Failing { client: "", failed: failing.failed.max(all.since(failing.since_s)), ..failing }
+    }
+
+    /// Whether at least a tenth of the rule's requests get errors.
     fn a_tenth_fails(&self, now_s: u64) -> Option<Failing<'_>> {
-        let (all, by_client) = self.count(|client| client.counted(client.failed()));
+        let (all, by_client) = self.count(|client| client.counted(client.errors()));
         // The finding's text counts all failures of known clients. But one customer must not decide
         // that there is a finding, so a client first counts with at most one failure more than it
         // has successes.
@@ -59,7 +93,7 @@ impl RuleTraffic {
         let _high_even_if_capped = high_share(&Series::sum_of(&capped), &self.successes, now_s)?;
 
         let since_s = high_share(&all, &self.successes, now_s)?;
-        Some(describe(Level::Urgent, since_s, &by_client))
+        Some(describe_kinds(Level::Urgent, since_s, &by_client, may_be_error))
     }
 
     /// Whether only failures and declines have come since the last success.
@@ -70,29 +104,53 @@ impl RuleTraffic {
             // A client without successes usually counts once. But if the rule has never had a
             // success, all failures count, except for a few without a client's name (`OTHERS`).
             let is_first_user = self.successes.total() == 0 && (client.name != OTHERS || is_flood);
-            if is_first_user { own } else { client.counted(own) }
+            if is_first_user {
+                return own;
+            }
+
+            // No bot can cause a 5xx, so each of them counts.
+            let counted = client.counted(own);
+            let faults = client.faults();
+            if faults.total() > counted.total() { faults } else { counted }
         });
         let since_s = in_a_row(&all, &self.successes, now_s)?;
         self.successes.has_stopped(now_s).then(|| describe(Level::Urgent, since_s, &by_client))
     }
 
-    /// Whether the payments of one client that has succeeded before now fail.
+    /// Whether the gateway has rejected named clients since the last success, also new ones. That
+    /// is not urgent, because these may be one caller's retries.
+    fn only_rejections_come(&self, now_s: u64) -> Option<Failing<'_>> {
+        if !self.successes.has_stopped(now_s) {
+            return None;
+        }
+
+        let (all, by_client) =
+            self.count(
+                |client| {
+                    if client.name == OTHERS { Series::default() } else { client.rejected() }
+                },
+            );
+        let since_s = in_a_row(&all, &self.successes, now_s)?;
+        Some(describe_kinds(Level::Act, since_s, &by_client, is_rejection))
+    }
+
+    /// Whether the requests of one client that has succeeded before now fail.
     fn client_fails<'a>(&self, client: &'a Client, now_s: u64) -> Option<Failing<'a>> {
         if client.counts.is_empty() {
             return None;
         }
         let last_success_s = client.successes.last()?;
 
-        // Whether the failures are surely different payments. A rejected request leaves no key, so
-        // one customer's retries would look like different payments too.
+        // Whether the failures are surely different requests. A rejected request leaves no key, so
+        // one customer's retries would look like different requests too.
         let are_different =
             client.successes.total() >= ENOUGH || client.failed_at_service().total() >= ENOUGH;
         let is_urgent = !client.is_shared && (are_different || self.successes.has_stopped(now_s));
         let level = if is_urgent { Level::Urgent } else { Level::Act };
 
-        let failed = client.failed();
-        if let Some(since_s) = in_a_row(&failed, &client.successes, now_s) {
-            return Some(describe(level, since_s, &[(client, failed)]));
+        let errors = client.errors();
+        if let Some(since_s) = in_a_row(&errors, &client.successes, now_s) {
+            return Some(describe_kinds(level, since_s, &[(client, errors)], may_be_error));
         }
 
         // A customer's second tab gets `OrderCompleted` within a minute of the success. If such
@@ -103,7 +161,13 @@ impl RuleTraffic {
             return Some(describe(level, since_s, &[(client, late_repeats)]));
         }
 
-        if let Some(since_s) = high_share(&failed, &client.successes, now_s) {
+        if let Some(since_s) = high_share(&errors, &client.successes, now_s) {
+            return Some(describe_kinds(Level::Act, since_s, &[(client, errors)], may_be_error));
+        }
+
+        // Refusals are answers to this client, so they are not urgent while others succeed.
+        let failed = client.failed();
+        if let Some(since_s) = in_a_row(&failed, &client.successes, now_s) {
             return Some(describe(Level::Act, since_s, &[(client, failed)]));
         }
 
@@ -134,7 +198,7 @@ impl RuleTraffic {
             Setback::Decline if !is_idle => Rise { level: Level::Note, ..risen? },
             Setback::Decline | Setback::Rejection | Setback::Attempt => risen?,
         };
-        Some(Failing { leading: what, ..describe(level, since_s, &by_client) })
+        Some(describe_kinds(level, since_s, &by_client, |kind| kind == what))
     }
 
     /// Compares the `requests` with this `setback`, which `what` counts, with the successes that
@@ -165,7 +229,10 @@ impl RuleTraffic {
     }
 
     /// The `failures` of all clients together, and of each.
-    fn count(&self, failures: impl Fn(&Client) -> Series) -> (Series, Vec<(&Client, Series)>) {
+    pub(super) fn count(
+        &self,
+        failures: impl Fn(&Client) -> Series,
+    ) -> (Series, Vec<(&Client, Series)>) {
         let clients = self.clients.values().filter(|client| !client.counts.is_empty());
         let by_client: Vec<_> = clients.map(|client| (client, failures(client))).collect();
         (Series::sum_of(by_client.iter().map(|(_, own)| own)), by_client)
@@ -173,12 +240,22 @@ impl RuleTraffic {
 }
 
 /// Sums up the failures in `by_client` from `since_s` on, and finds their main cause and client.
-fn describe<'a>(level: Level, since_s: u64, by_client: &[(&'a Client, Series)]) -> Failing<'a> {
+fn describe<'a>(level: Level, since_s: u64, by_client: &ByClient<'a>) -> Failing<'a> {
+    describe_kinds(level, since_s, by_client, |_| true)
+}
+
+/// Like [`describe`], for a check that has counted only some kinds of setbacks.
+pub(super) fn describe_kinds<'a>(
+    level: Level,
+    since_s: u64,
+    by_client: &ByClient<'a>,
+    is_counted: impl Fn(Statistic) -> bool,
+) -> Failing<'a> {
     let failed = by_client.iter().map(|(_, own)| own.since(since_s)).sum();
     let mut by_kind = BTreeMap::<Statistic, u64>::new();
     let mut blamed = "";
     for (client, own) in by_client {
-        for (what, series) in &client.counts {
+        for (what, series) in client.counts.iter().filter(|(what, _)| is_counted(**what)) {
             *by_kind.entry(*what).or_default() += series.since(since_s).min(own.since(since_s));
         }
         if !client.is_shared && 2 * own.since(since_s) > failed {
@@ -186,7 +263,15 @@ fn describe<'a>(level: Level, since_s: u64, by_client: &[(&'a Client, Series)]) 
         }
     }
 
-    Failing { level, since_s, failed, leading: leading_kind(by_kind, failed), client: blamed }
+    let leading = leading_kind(by_kind, failed);
+    let mut responses = 0;
+    let mut with_4xx = 0;
+    for (client, _) in by_client.iter().filter(|(_, own)| own.since(since_s) > 0) {
+        responses += client.of(&[leading]).since(since_s);
+        with_4xx += client.with_4xx(leading).since(since_s);
+    }
+
+    Failing { level, since_s, failed, leading, is_4xx: 2 * with_4xx > responses, client: blamed }
 }
 
 /// What most of the `failed` requests got. `by_kind` has their number for each statistic.
@@ -203,6 +288,14 @@ fn leading_kind(mut by_kind: BTreeMap<Statistic, u64>, failed: u64) -> Statistic
 
     // The server counts a failed attempt some seconds before a gateway reports what it was.
     leading.map_or(Statistic::Unknown, |(what, _)| what)
+}
+
+fn may_be_error(what: Statistic) -> bool {
+    what != Statistic::RefusedByService
+}
+
+fn is_rejection(what: Statistic) -> bool {
+    Setback::of(what) == Some(Setback::Rejection)
 }
 
 fn is_failure(what: Statistic) -> bool {

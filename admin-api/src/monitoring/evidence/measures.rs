@@ -23,13 +23,17 @@ const CALM_SHARE: f64 = 0.05;
 pub(super) const CALM_SUCCESSES: u64 = 50;
 
 /// Chance and retries change a rate or a share by less than this factor.
-const CHANGE: f64 = 3.0;
+pub(super) const CHANGE: f64 = 3.0;
 /// A fall of good requests counts from this share on. Smaller ones happen for no reason.
 const FALLEN_SHARE: f64 = 0.25;
 /// Only the first buckets of a rise are judged, because traffic changes with the time of day.
 const JUDGED_BUCKETS: usize = 30;
 /// All gateways have reported a bucket this long after its start. Until then, it looks like a fall.
 const REPORTED_S: u64 = STEP_S + STEP_S / 2;
+
+/// Two shares differ surely from this log-likelihood ratio on. Chance reaches it about once in
+/// 100,000 times, which leaves room for trying each bucket as the onset.
+const SURE_LOG_LIKELIHOOD: f64 = 9.0;
 
 /// How serious a rise is, and when it began.
 pub(super) struct Rise {
@@ -69,6 +73,99 @@ fn is_calm(bad: &Series, good: &Series, at_s: u64) -> bool {
     !bad.still_comes(at_s) || share(bad, good, &latest) < CALM_SHARE
 }
 
+/// Since when bad requests have had a high share that is [`CHANGE`] times as high as in the day
+/// before. `None` if chance can explain that, or if the share has fallen again.
+pub(super) fn sharp_rise(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    let mut from_s = high_share(bad, good, now_s)?;
+    loop {
+        let onset_s = likeliest_onset(bad, good, from_s)?;
+        match last_fall(bad, good, onset_s, now_s) {
+            // That rise is over, but another may have followed.
+            Some(fallen_s) => from_s = fallen_s,
+            None => return Some(onset_s),
+        }
+    }
+}
+
+/// The bucket from `from_s` on that best divides the day into a time before and after a sharp rise.
+fn likeliest_onset(bad: &Series, good: &Series, from_s: u64) -> Option<u64> {
+    let whole_day = Mix::of(bad, good, &ALWAYS);
+    let mut onset_s = None;
+    let mut largest_ratio = SURE_LOG_LIKELIHOOD;
+    for (at_s, _) in bad.buckets(&(from_s..u64::MAX)) {
+        let before = Mix::of(bad, good, &(0..at_s));
+        let after = Mix::of(bad, good, &(at_s..u64::MAX));
+        if after.bad < ENOUGH || !after.exceeds(before, CHANGE) {
+            continue;
+        }
+
+        let ratio = before.log_likelihood() + after.log_likelihood() - whole_day.log_likelihood();
+        if ratio > largest_ratio {
+            largest_ratio = ratio;
+            onset_s = Some(at_s);
+        }
+    }
+    onset_s
+}
+
+/// The last time at which the share of bad requests was back near its level before `onset_s`.
+fn last_fall(bad: &Series, good: &Series, onset_s: u64, now_s: u64) -> Option<u64> {
+    let usual = Mix::of(bad, good, &(0..onset_s));
+    let mut ends = bad.buckets(&(onset_s..now_s)).map(|(at_s, _)| at_s).chain([now_s + 1]);
+    ends.rfind(|end_s| {
+        let latest = good.stretch(*end_s, CALM_SUCCESSES, MINUTE_S);
+        latest.start > onset_s && !Mix::of(bad, good, &latest).exceeds(usual, CHANGE / 2.0)
+    })
+}
+
+/// Whether good requests fell by at least half as much as bad ones rose at `onset_s`. A bot adds
+/// bad requests, but takes no good ones away.
+pub(super) fn takes_place_of(bad: &Series, good: &Series, onset_s: u64, now_s: u64) -> bool {
+    let Some(change) = Comparison::around(onset_s, bad, good, now_s) else { return false };
+
+    // The first bucket may be filled only in part.
+    let whole_buckets = change.before.start + STEP_S..change.before.end;
+    let usual_rate = good.rate(&change.before).max(good.rate(&whole_buckets));
+    let fall = usual_rate - good.rate(&change.after);
+    2.0 * fall >= change.bad_rate_after() - change.bad_rate_before()
+}
+
+/// The numbers of bad and good requests in some time.
+#[derive(Clone, Copy)]
+pub(super) struct Mix {
+    pub(super) bad: u64,
+    pub(super) good: u64,
+}
+
+impl Mix {
+    pub(super) fn of(bad: &Series, good: &Series, time: &Range<u64>) -> Self {
+        Self { bad: bad.sum(time), good: good.sum(time) }
+    }
+
+    /// The requests that are not among `part`.
+    pub(super) const fn without(self, part: Self) -> Self {
+        Self { bad: self.bad.saturating_sub(part.bad), good: self.good.saturating_sub(part.good) }
+    }
+
+    pub(super) fn share(self) -> f64 {
+        self.bad as f64 / (self.bad + self.good).max(1) as f64
+    }
+
+    /// Whether there are `factor` times as many bad requests for each good one as in `other`.
+    /// Unlike a share, that number can still triple if half of all requests are bad.
+    pub(super) fn exceeds(self, other: Self, factor: f64) -> bool {
+        self.bad > 0
+            && self.bad as f64 * other.good as f64 >= factor * other.bad as f64 * self.good as f64
+    }
+
+    /// How well one constant share explains these requests.
+    fn log_likelihood(self) -> f64 {
+        let all = (self.bad + self.good) as f64;
+        let parts = [self.bad, self.good].into_iter().filter(|requests| *requests > 0);
+        parts.map(|requests| requests as f64 * (requests as f64 / all).ln()).sum()
+    }
+}
+
 /// Whether bad requests have doubled, and still come. `None` if they are not even worth a note.
 ///
 /// A rise is urgent if any of the `goods` fell at that time. Neither sign is enough alone: a bot
@@ -103,7 +200,8 @@ pub(super) fn rise(
         return is_worth_a_note.then_some(Rise { level: Level::Note, since_s });
     }
 
-    let has_fewer_successes = has_fallen(good, &change.after, FALLEN_SHARE)
+    let before = good.usual(change.after.start).start..change.after.start;
+    let has_fewer_successes = has_fallen(good, &before, &change.after, FALLEN_SHARE)
         || (may_be_customers && change.has_ended(good));
     if has_fewer_successes && change.explains_fall_of(good) {
         return Some(Rise { level: Level::Urgent, since_s });
@@ -183,10 +281,14 @@ fn was_regular(good: &Series, at_s: u64) -> bool {
     good.sum(&good.usual(at_s)) >= ENOUGH && !good.has_stopped(at_s)
 }
 
-/// Whether the rate of `good` requests within `time` is lower than before by at least this `share`.
-/// At some moment, the fall must also have been more than chance.
-pub(super) fn has_fallen(good: &Series, time: &Range<u64>, share: f64) -> bool {
-    let before = good.usual(time.start).start..time.start;
+/// Whether the rate of `good` requests within `time` is lower than `before` by at least this
+/// `share`. At some moment, the fall must also have been more than chance.
+pub(super) fn has_fallen(
+    good: &Series,
+    before: &Range<u64>,
+    time: &Range<u64>,
+    share: f64,
+) -> bool {
     // If enough requests have still come, judge only the time up to the last of them. They may have
     // ended later only because of the night.
     let going_on = time.start..good.end_before(time.end).saturating_sub(STEP_S);
@@ -194,8 +296,8 @@ pub(super) fn has_fallen(good: &Series, time: &Range<u64>, share: f64) -> bool {
     let mut ends = (after.start + STEP_S..=after.end).step_by(STEP_S as usize);
 
     was_regular(good, time.start)
-        && good.rate(after) <= (1.0 - share) * good.rate(&before)
-        && ends.any(|end_s| good.is_surely_higher(&before, &(after.start..end_s)))
+        && good.rate(after) <= (1.0 - share) * good.rate(before)
+        && ends.any(|end_s| good.is_surely_higher(before, &(after.start..end_s)))
 }
 
 /// When bad requests began to have more than this `share` of all requests.
@@ -219,5 +321,5 @@ fn onset(bad: &Series, good: &Series, share: f64) -> Option<u64> {
 }
 
 fn share(bad: &Series, good: &Series, time: &Range<u64>) -> f64 {
-    bad.sum(time) as f64 / (bad.sum(time) + good.sum(time)).max(1) as f64
+    Mix::of(bad, good, time).share()
 }

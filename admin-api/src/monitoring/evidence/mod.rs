@@ -1,5 +1,5 @@
 //! The evidence behind the status: what each rule's and each client's requests got in the last day.
-//! This file reads the statistics. `failing`, `unguarded` and `silent` judge them.
+//! This file reads the statistics. `failing`, `refusals`, `unguarded` and `silent` judge them.
 //!
 //! A `Series` is a number of requests over time, in buckets of ten seconds.
 
@@ -8,6 +8,7 @@ pub(super) mod failing;
 pub(super) mod measures;
 pub(super) mod not_done;
 mod outages;
+mod refusals;
 mod series;
 pub(super) mod silent;
 #[cfg(test)]
@@ -115,6 +116,11 @@ impl Evidence {
             counted += if client.successes.total() == 0 { own.min(1) } else { own };
         }
         counted < INCIDENT_MIN && self.has_worked(rule)
+    }
+
+    /// Whether any service has answered with an error in the recent minutes.
+    pub(super) fn has_recent_service_errors(&self) -> bool {
+        self.by_rule.values().any(|sums| sums.service_errors() > 0)
     }
 
     /// Whether `rule` has had a sure success in the last day.

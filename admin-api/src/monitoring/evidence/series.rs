@@ -77,6 +77,15 @@ impl Series {
         Self::sum_of(&left)
     }
 
+    /// In each bucket, no more requests than `limit` has there.
+    pub(super) fn at_most(&self, limit: &Self) -> Self {
+        let mut kept = Self::default();
+        for (at_s, requests) in self.buckets(&ALWAYS) {
+            kept.add(at_s, requests.min(limit.sum(&(at_s..at_s + 1))));
+        }
+        kept
+    }
+
     /// Only the last `requests`.
     pub(super) fn latest(&self, requests: u64) -> Self {
         let earlier = self.total().saturating_sub(requests);
@@ -169,7 +178,7 @@ impl Series {
     }
 
     /// Whether the last request before `at_s` is longer ago than the usual rate can explain.
-    pub(super) fn has_stopped(&self, at_s: u64) -> bool {
+    pub(crate) fn has_stopped(&self, at_s: u64) -> bool {
         self.is_overdue(at_s, PAUSE_S.end)
     }
 

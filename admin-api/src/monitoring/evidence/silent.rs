@@ -6,6 +6,7 @@
 //! sign of trouble, because a gateway that reaches no server cannot report its errors.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use latchkey_core::wire::{SIGN_OF_LIFE_EVERY_S, SIGNS_OF_LIFE_FOR_S};
 use latchkey_state::endpoint::GatewaySeen;
@@ -77,16 +78,28 @@ fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
         own.since(since.start) == 0 && !own.has_stopped(since.start) && own.has_stopped(since.end)
     };
 
-    // A fall must have begun at once, unlike the end of the day, and must still last. So compare
-    // the `usual` time before the silence with an equally long `first` part of it, and with the
-    // rate now.
-    let usual = all.usual(since.start);
-    let first = since.start..since.end.min(since.start + usual.end - usual.start);
-    let rate_now = all.rate(&all.stretch(since.end, CALM_SUCCESSES, MINUTE_S));
-    let has_fallen_since = has_fallen(&all, &first, FALLEN_SHARE)
-        && rate_now < (1.0 - FALLEN_SHARE) * all.rate(&usual);
-
-    has_fallen_since
+    has_lasting_fall(&all, &since)
         || ends_with_gateway(&all)
         || clients.any(|own| own.total() >= ENOUGH && ends_with_gateway(&own))
+}
+
+/// Whether `successes` have been fewer throughout a gateway's `silence` than before it.
+fn has_lasting_fall(successes: &Series, silence: &Range<u64>) -> bool {
+    // A fall must have begun at once, unlike the end of the day, and must still last. If so, the
+    // whole silence is evidence against chance.
+    let usual = successes.usual(silence.start);
+    let first = silence.start..silence.end.min(silence.start + usual.end - usual.start);
+    let latest = successes.stretch(silence.end, CALM_SUCCESSES, MINUTE_S);
+    let is_lower_than = |before: Range<u64>| {
+        let fallen_rate = (1.0 - FALLEN_SHARE) * successes.rate(&before);
+        successes.rate(&first) < fallen_rate
+            && successes.rate(&latest) < fallen_rate
+            && has_fallen(successes, &before, silence, FALLEN_SHARE)
+    };
+
+    // Traffic may have begun in the middle of the first bucket, and the gateway may have stopped in
+    // the middle of the last. Such a bucket hides a fall, so also compare without each of them.
+    let starts = [usual.start, usual.start + STEP_S];
+    let ends = [silence.start, silence.start - STEP_S];
+    starts.into_iter().any(|start_s| ends.into_iter().any(|end_s| is_lower_than(start_s..end_s)))
 }

@@ -1,4 +1,4 @@
-//! One test for each rule about failing payments, misses and outages.
+//! One test for each rule about failing requests, misses and outages.
 
 use std::ops::Range;
 
@@ -12,10 +12,13 @@ use latchkey_state::statistics::{MissKind, Statistic};
 
 use super::Evidence;
 use super::Level::{self, Act, Note, Urgent};
-use super::series::STEP_S;
+use super::series::{STEP_S, Series};
 use super::traffic::Traffic;
 
 const START_S: u64 = 1_000_000;
+
+/// What the server and a gateway count for a 500.
+const FAULT: [Statistic; 3] = [Failures, Statistic::UpstreamErrors, Unknown];
 
 /// Stands for a new name in each request.
 const CUSTOMERS: &str = "customers";
@@ -54,6 +57,7 @@ impl Shop {
                     if *what == Succeeded {
                         own.successes.add(at_s, 1);
                         rule.successes.add(at_s, 1);
+                        rule.sure_successes.add(at_s, 1);
                     } else {
                         own.counts.entry(*what).or_default().add(at_s, 1);
                     }
@@ -89,15 +93,21 @@ impl Shop {
 #[test]
 fn a_rule_fails_if_a_tenth_of_its_payments_fail_although_its_successes_hold() {
     for client in ["shop", CUSTOMERS] {
-        let level =
-            |failures| healthy_until(13).with(10..13, client, failures, &[Failures]).level(13);
+        let level = |failures| healthy_until(13).with(10..13, client, failures, &FAULT).level(13);
         assert_eq!([level(1), level(2)], [None, Some(Urgent)], "{client}");
     }
 }
 
 #[test]
+fn failed_attempts_are_errors_if_no_filter_reports_what_they_mean() {
+    let mut shop = healthy_until(13).with(0..13, "shop", 2, &[Failures]);
+    shop.0.rules.get_mut("payments").unwrap().sure_successes = Series::default();
+    assert_eq!(shop.level(13), Some(Urgent));
+}
+
+#[test]
 fn an_unbroken_incident_keeps_its_start() {
-    let shop = healthy_until(1).with(1..10, "shop", 10, &[Failures]);
+    let shop = healthy_until(1).with(1..10, "shop", 10, &FAULT);
     let failing = shop.0.rules["payments"].failing(START_S + 10 * 60).unwrap();
     assert_eq!((failing.since_s, failing.failed), (START_S + 60, 540));
 }
@@ -110,14 +120,14 @@ fn one_customers_rejected_requests_do_not_make_the_rule_fail() {
 
 #[test]
 fn a_few_failures_are_an_accident() {
-    assert_eq!(healthy_until(10).with(10..11, "shop", 1, &[Failures]).level(11), None);
+    assert_eq!(healthy_until(10).with(10..11, "shop", 1, &FAULT).level(11), None);
 }
 
 #[test]
 fn a_finding_ends_at_a_lower_share_than_it_begins() {
-    let incident = || healthy_until(20).with(10..12, "shop", 5, &[Failures]);
-    assert_eq!(incident().with(12..20, "shop", 1, &[Failures]).level(20), Some(Urgent));
-    assert_eq!(incident().with(14..20, "shop", 1, &[Failures]).level(20), None);
+    let incident = || healthy_until(20).with(10..12, "shop", 5, &FAULT);
+    assert_eq!(incident().with(12..20, "shop", 1, &FAULT).level(20), Some(Urgent));
+    assert_eq!(incident().with(14..20, "shop", 1, &FAULT).level(20), None);
 }
 
 #[test]
@@ -138,26 +148,29 @@ fn a_caller_that_never_succeeded_counts_once_unless_the_rule_never_did() {
 }
 
 #[test]
-fn declines_count_only_if_nobody_succeeds() {
-    let level = |shop: Shop| shop.with(10..13, CUSTOMERS, 5, &[Declined]).level(13);
-    assert_eq!([level(healthy_until(13)), level(healthy_until(5))], [Some(Note), Some(Urgent)]);
+fn declines_are_urgent_if_they_rise_sharply_or_nobody_succeeds() {
+    let level = |shop: Shop, minutes| shop.with(minutes, CUSTOMERS, 5, &[Declined]).level(13);
+    assert_eq!(level(healthy_until(13), 0..13), None);
+    assert_eq!(level(healthy_until(13), 10..13), Some(Urgent));
+    assert_eq!(level(healthy_until(5), 0..13), Some(Urgent));
 }
 
 #[test]
 fn a_client_fails_after_twelve_different_payments_in_a_row() {
-    let level = |minutes, what| {
+    let level = |minutes, what: &[Statistic]| {
         let shop = healthy_until(13).with(0..1, "partner", 1, &[Succeeded]);
-        shop.with(minutes, "partner", 1, &[what]).level(13)
+        shop.with(minutes, "partner", 1, what).level(13)
     };
-    assert_eq!(level(12..13, RefusedByService), None);
-    assert_eq!(level(11..13, RefusedByService), Some(Urgent));
-    assert_eq!(level(11..13, Result(KeyReused)), Some(Act), "these may be retries");
+    assert_eq!(level(12..13, &FAULT), None);
+    assert_eq!(level(11..13, &FAULT), Some(Urgent));
+    assert_eq!(level(11..13, &[RefusedByService]), Some(Act), "others succeed");
+    assert_eq!(level(11..13, &[Result(KeyReused)]), Some(Act), "these may be retries");
 }
 
 #[test]
 fn a_small_client_that_fails_in_part_needs_a_person_but_is_not_urgent() {
     let shop = healthy_until(13).with(0..13, "partner", 1, &[Succeeded]);
-    assert_eq!(shop.with(10..13, "partner", 1, &[Failures]).level(13), Some(Act));
+    assert_eq!(shop.with(10..13, "partner", 1, &FAULT).level(13), Some(Act));
 }
 
 #[test]
@@ -167,7 +180,7 @@ fn a_fifth_of_a_slow_clients_payments_is_found_although_that_takes_hours() {
         let rule = shop.0.rules.get_mut("payments").unwrap();
         let partner = rule.clients.entry("partner".to_owned()).or_default();
         for nth in 1..=70 {
-            let failures = partner.counts.entry(Failures).or_default();
+            let failures = partner.counts.entry(Statistic::NotDone5xx).or_default();
             let series = if nth % 5 == 0 { failures } else { &mut partner.successes };
             series.add(START_S + nth * gap_s, 1);
         }
@@ -193,8 +206,10 @@ fn everyday_declines_are_not_named_as_the_cause_of_errors() {
 
 #[test]
 fn under_one_name_for_all_callers_only_what_no_bot_can_cause_is_urgent() {
-    for (what, level) in [(Unknown, Urgent), (RefusedByService, Act), (Result(KeyMissing), Note)] {
-        let mut shop = healthy_until(13).with(10..13, "shop", 3, &[what]);
+    for (what, level) in
+        [(&FAULT[..], Urgent), (&[RefusedByService], Act), (&[Result(KeyMissing)], Note)]
+    {
+        let mut shop = healthy_until(13).with(10..13, "shop", 3, what);
         shop.0.rules.get_mut("payments").unwrap().has_fixed_client = true;
         assert_eq!(shop.level(13), Some(level), "{what:?}");
     }
@@ -243,11 +258,18 @@ fn only_a_client_with_most_of_the_failures_is_named() {
 fn outages(seconds: &str) -> Vec<(u64, u64, u64, bool)> {
     let mut evidence = Evidence { now_s: STEP_S * seconds.len() as u64, ..Evidence::default() };
     let traffic = evidence.namespaces.entry("shop".to_owned()).or_default();
-    let totals = &mut traffic.rules.entry("orders".to_owned()).or_default().totals;
+    let rule = traffic.rules.entry("orders".to_owned()).or_default();
     for (step, failed) in (0_u64..).zip(seconds.chars()) {
         let Some(failed) = failed.to_digit(36) else { continue };
-        totals.entry(Statistic::FirstExecutions).or_default().add(STEP_S * step, 20);
-        totals.entry(Statistic::UpstreamErrors).or_default().add(STEP_S * step, failed.into());
+        let succeeded = 20 - u64::from(failed);
+        rule.successes.add(STEP_S * step, succeeded);
+        for (what, attempts) in [
+            (Statistic::FirstExecutions, 20),
+            (Statistic::UpstreamErrors, failed.into()),
+            (Statistic::Completions, succeeded),
+        ] {
+            rule.totals.entry(what).or_default().add(STEP_S * step, attempts);
+        }
     }
     let found = evidence.outages().into_iter();
     found
@@ -284,7 +306,14 @@ fn denied_successes_are_urgent_if_they_go_on_or_if_their_retries_fail_too() {
         let now_s = START_S + 12 * 60;
         rule.denied_successes(rule.failing(now_s).as_ref(), now_s).map(|denied| denied.level)
     };
-    let half_fails = || healthy_until(12).with(10..12, "shop", 10, &[NotDone, Failures]);
+    let half_fails = || {
+        healthy_until(12).with(
+            10..12,
+            "shop",
+            10,
+            &[NotDone, Failures, Statistic::NotDoneWithoutError],
+        )
+    };
 
     assert_eq!(level(healthy_until(10), 3, 2), Some(Note));
     assert_eq!(level(healthy_until(10), 12, 0), Some(Urgent));

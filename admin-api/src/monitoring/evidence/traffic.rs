@@ -50,7 +50,10 @@ pub(crate) struct RuleTraffic {
     /// The part of `successes` that is known to have succeeded.
     pub(crate) sure_successes: Series,
     pub(crate) clients: BTreeMap<String, Client>,
-    /// The [`TOTALS`], and [`Statistic::NotDoneWithoutError`].
+    /// The counts of the clients that past periods have dropped. Without them, the past would seem
+    /// to have had fewer refusals than the present.
+    pub(super) dropped_clients: Client,
+    /// The [`TOTALS`], [`Statistic::Completions`] and [`Statistic::NotDoneWithoutError`].
     pub(super) totals: BTreeMap<Statistic, Series>,
     /// Whether the rule gives one name to all of its callers.
     pub(super) has_fixed_client: bool,
@@ -79,7 +82,9 @@ impl Summary for AllTraffic {
         let mut sums = Sums::default();
         for (what, requests) in counted.numbers() {
             sums.add(what, requests);
-            if TOTALS.contains(&what) || what == Statistic::NotDoneWithoutError {
+            if TOTALS.contains(&what)
+                || matches!(what, Statistic::Completions | Statistic::NotDoneWithoutError)
+            {
                 rule.totals.entry(what).or_default().add(at_s, requests);
             }
             if Setback::of(what).is_some() || ATTEMPTS.contains(&what) {
@@ -117,10 +122,13 @@ impl Summary for AllTraffic {
         let weight = |client: &Client| (client.successes.total(), client.counts.len());
         for traffic in all.values_mut() {
             for rule in traffic.rules.values_mut() {
-                keep_heaviest(&mut rule.clients, weight, |client| {
+                let dropped = keep_heaviest(&mut rule.clients, weight, |client| {
                     client.successes.collapse();
                     client.counts.values_mut().for_each(Series::collapse);
                 });
+                for client in dropped {
+                    join_all(&mut rule.dropped_clients.counts, &client.counts);
+                }
             }
             keep_heaviest(&mut traffic.misses, Series::total, Series::collapse);
             keep_heaviest(&mut traffic.workers, |calls| calls.requests, |_| ());
@@ -132,7 +140,7 @@ impl Summary for AllTraffic {
 /// How many of the guarded requests in `sums` are known to have succeeded. `sums` are the numbers
 /// of `client` in the bucket that starts at `at_s`.
 fn sure_successes(sums: &Sums, client: &Client, at_s: u64) -> u64 {
-    // A replay shows that payments work only if its client has missed the first response.
+    // A replay shows that requests work only if its client has missed the first response.
     let missed = [RequestResult::Abandoned, RequestResult::OutcomeUnknown].map(Statistic::Result);
     let awaits_replays = client.of(&missed).since(at_s.saturating_sub(RETRY_WITHIN_S)) > 0;
     let replayed = if awaits_replays { sums.replayed_successes } else { 0 };
@@ -183,19 +191,23 @@ impl Traffic {
         self.workers.entry(worker).and_modify(|known| known.join(calls)).or_insert(calls);
     }
 
-    /// Adds the traffic of a `later` period. This also sets each client's `name` and `is_shared`.
+    /// Adds the traffic of a `later` period. This also sets each client's name and flags.
     pub(super) fn join(&mut self, later: &Self) {
         for (name, more) in &later.rules {
             let rule = self.rules.entry(name.clone()).or_default();
             rule.successes.join(&more.successes);
             rule.sure_successes.join(&more.sure_successes);
             join_all(&mut rule.totals, &more.totals);
+            join_all(&mut rule.dropped_clients.counts, &more.dropped_clients.counts);
             rule.has_fixed_client |= more.has_fixed_client;
+            let has_only_unclear_successes =
+                rule.successes.total() > 0 && rule.sure_successes.total() == 0;
             for (name, more) in &more.clients {
                 let client = rule.clients.entry(name.clone()).or_default();
                 client.successes.join(&more.successes);
                 join_all(&mut client.counts, &more.counts);
                 client.name.clone_from(name);
+                client.may_have_outdated_filter = has_only_unclear_successes;
                 // `OTHERS` is the name of all clients without statistics of their own.
                 client.is_shared =
                     (rule.has_fixed_client || name == OTHERS) && client.successes.total() > 0;
@@ -215,14 +227,16 @@ fn join_all<K: Ord + Clone>(all: &mut BTreeMap<K, Series>, later: &BTreeMap<K, S
 }
 
 /// Keeps the [`NAMES_MAX`] heaviest values, and collapses all but the first [`DETAILED_MAX`].
+/// Returns the values that it has dropped.
 fn keep_heaviest<K: Ord, V, W: Ord>(
     all: &mut BTreeMap<K, V>,
     weight: fn(&V) -> W,
     collapse: fn(&mut V),
-) {
+) -> Vec<V> {
     let mut ranked: Vec<_> = std::mem::take(all).into_iter().collect();
     ranked.sort_by_key(|(_, value)| Reverse(weight(value)));
-    ranked.truncate(NAMES_MAX);
+    let dropped = ranked.split_off(ranked.len().min(NAMES_MAX));
     ranked.iter_mut().skip(DETAILED_MAX).for_each(|(_, value)| collapse(value));
     all.extend(ranked);
+    dropped.into_iter().map(|(_, value)| value).collect()
 }

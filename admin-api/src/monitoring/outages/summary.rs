@@ -24,10 +24,10 @@ pub(super) fn sentences(outage: &Outage, pace: u64) -> Vec<String> {
 fn failures(Outage { upstream_errors, not_sent, .. }: &Outage) -> Option<String> {
     let mut parts = Vec::new();
     if *upstream_errors > 0 {
-        parts.push(format!("The service failed {}.", many(*upstream_errors, "request")));
+        parts.push(format!("Your service failed {}.", many(*upstream_errors, "request")));
     }
     if *not_sent > 0 {
-        parts.push(format!("{} did not reach the service.", many(*not_sent, "request")));
+        parts.push(format!("{} did not reach your service.", many(*not_sent, "request")));
     }
     (!parts.is_empty()).then(|| parts.join(" "))
 }

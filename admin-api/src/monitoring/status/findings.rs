@@ -211,7 +211,7 @@ impl Facts {
             ),
             StoreRisk::CannotReconnect(error) => (
                 format!("This server cannot open new connections to the store: {error}"),
-                "Check the store's password, certificate and address. Payments fail when the \
+                "Check the store's password, certificate and address. Requests fail when the \
                  present connections end.",
             ),
             StoreRisk::MemoryOnly | StoreRisk::NoAppendOnlyFile => {
@@ -281,7 +281,7 @@ impl Facts {
         let count = self.duplicates.count;
         let at_least = if self.duplicates.is_cut { "At least " } else { "" };
         let text = format!("{at_least}{} may have run twice", many(count, "request"));
-        let remedy = "Look up each one at your provider, and mark it as checked.";
+        let remedy = "Look up each one in your service, and mark it as checked.";
         (count > 0).then(|| urgent(line(FindingKind::SuspectedDuplicates, text, UNCHECKED, remedy)))
     }
 
@@ -435,7 +435,7 @@ impl Facts {
             }
         }
 
-        let remedy = "If the service can take more retries, raise the budgets for a while.";
+        let remedy = "If your service can take more retries, raise the budgets for a while.";
         of_rule(rule, level, line(FindingKind::SpentBudgets, text, "/budgets", remedy))
     }
 
@@ -516,7 +516,7 @@ fn stored_error(error: &ReplayedError) -> Finding {
 
 pub(super) fn unusable_store(why: &str) -> Finding {
     let text = format!(
-        "This server cannot write to the store, so new payments fail: {}",
+        "This server cannot write to the store, so new requests fail: {}",
         why.trim_end_matches('.')
     );
     urgent(line(

@@ -1,7 +1,7 @@
 //! The deployment's status, which tells operators whether to act. This file reads the facts;
 //! `findings` judges them.
 //!
-//! A calm status is made of evidence: this server can write to the store, payments succeed and are
+//! A calm status is made of evidence: this server can write to the store, requests succeed and are
 //! guarded, no gateway has fallen silent, no key waits for a person, and the store is known to keep
 //! what it has.
 
@@ -9,6 +9,7 @@ mod findings;
 mod fleet;
 mod payments;
 mod rules;
+mod statuses;
 #[cfg(test)]
 mod tests;
 
@@ -62,6 +63,8 @@ pub(crate) struct Facts {
     open: Open,
     /// What each rule's and each client's requests got in the last day.
     evidence: Evidence,
+    /// The statuses of the services' recent 4xx.
+    refusals: Vec<statuses::Refusals>,
     /// Why this server cannot write to the store.
     write_failure: Option<String>,
     /// How many sessions stay taken, because nobody has seen the end of their request. A session is
@@ -134,15 +137,18 @@ impl Facts {
         let scope = actor.sees();
         let requests = async {
             let evidence = Evidence::read(admin, &scope).await?;
-            let outages = outages::describe(admin, &scope, &evidence, OUTAGE_MINUTES).await?;
-            Ok((evidence, outages))
+            let (outages, refusals) = tokio::try_join!(
+                outages::describe(admin, &scope, &evidence, OUTAGE_MINUTES),
+                statuses::stored(admin, &scope, &evidence),
+            )?;
+            Ok::<_, ApiError>((evidence, outages, refusals))
         };
         // The overview shows only the budget that rejects the most.
         let first = BudgetQuery { limit: Some(1), page: None };
 
         // All at once, because the store may be far away.
         let (
-            (evidence, outages),
+            (evidence, outages, mut refusals),
             open,
             store,
             failing_addresses,
@@ -174,12 +180,14 @@ impl Facts {
             open.within(&scope).filter(|key| key.frees_itself_at_us.is_some()).count() as u64;
         let held_after_503 =
             open.within(&scope).filter(|key| is_held_after_503(key)).count() as u64;
+        refusals.extend(open.within(&scope).filter_map(statuses::of_open_key));
 
         Ok(Self {
             loss: store.loss,
             store_risks: admin.driver.store_risks(),
             open: count_open_keys(admin, &scope).await?,
             evidence,
+            refusals,
             write_failure: admin.driver.write_failure(),
             unknown_in_sessions: unknown_in_sessions.count,
             unseen_sessions,

@@ -1,4 +1,4 @@
-//! The status' texts for payments that succeed, fail or pass unguarded.
+//! The status' texts for requests that succeed, fail or pass unguarded.
 //!
 //! The module `evidence` judges the statistics, and this file words the results as `Finding`s.
 //! Their [`Level`] is `Urgent`, `Act`, or a `Note` that only informs. *Sure* successes are known to
@@ -24,10 +24,10 @@ use crate::monitoring::evidence::not_done::DeniedSuccesses;
 use crate::monitoring::evidence::unguarded::Unguarded;
 use crate::monitoring::evidence::{Level, RECENT_MINUTES, Series};
 
-const REPAIR: &str = "Repair the service first, because each new request can add a stuck key.";
+const REPAIR: &str = "Repair your service first, because each new request can add a stuck key.";
 
 impl Facts {
-    /// The text that shows why the status is calm, such as "98 of 100 payments succeeded in 15
+    /// The text that shows why the status is calm, such as "98 of 100 requests succeeded in 15
     /// minutes".
     pub(super) fn recent_payments(&self) -> String {
         let rules =
@@ -39,11 +39,11 @@ impl Facts {
         let failed: u64 = clients.map(|client| client.failed_or_declined().since(from_s)).sum();
 
         let mut text = match ran + failed {
-            0 => format!("no payment in {RECENT_MINUTES} minutes"),
+            0 => format!("no request in {RECENT_MINUTES} minutes"),
             all => format!(
                 "{} of {} succeeded in {RECENT_MINUTES} minutes",
                 count(succeeded),
-                many(all, "payment")
+                many(all, "request")
             ),
         };
 
@@ -60,7 +60,7 @@ impl Facts {
         text
     }
 
-    /// The lines for rules whose payments fail. The evidence decides whether they do, and an outage
+    /// The lines for rules whose requests fail. The evidence decides whether they do, and an outage
     /// at that time describes why. A rule can get several lines, of which the caller keeps the
     /// worst.
     pub(super) fn failing_payments(&self) -> Vec<Finding> {
@@ -85,8 +85,8 @@ impl Facts {
             lines.push(of_rule(rule, failing.level, finding));
         }
 
-        // A few payments and their retries are too few for the evidence, but may be all that a
-        // small shop has.
+        // A few requests and their retries are too few for the evidence, but may be all that a
+        // quiet service has.
         for outage in self.outages.outages.iter().filter(|outage| outage.ongoing) {
             lines.push(of_rule(&outage.rule, self.level_of_outage(outage), ongoing(outage)));
         }
@@ -97,10 +97,11 @@ impl Facts {
         lines
     }
 
-    /// The line for the `failing` payments of `rule`, or for the outage that explains them.
+    /// The line for the `failing` requests of `rule`, or for the outage that explains them.
     fn failures_or_outage(&self, rule: &str, failing: &Failing<'_>, succeeded: u64) -> Finding {
-        let errors = failures(rule, failing, succeeded);
-        if !is_outage(failing.leading) {
+        let status = if failing.is_4xx { self.leading_status(rule, failing) } else { None };
+        let errors = failures(rule, failing, status, succeeded);
+        if failing.is_4xx || !is_outage(failing.leading) {
             return errors;
         }
 
@@ -115,8 +116,9 @@ impl Facts {
     /// An outage is urgent if nothing succeeds, and requests do not even reach the service.
     fn level_of_outage(&self, outage: &Outage) -> Level {
         let from_s = outage.from_s + Width::TenSeconds.seconds();
-        let works =
-            self.evidence.rules_named(&outage.rule).any(|rule| rule.successes.since(from_s) > 0);
+        let works = self.evidence.rules_named(&outage.rule).any(|rule| {
+            rule.successes.since(from_s) > 0 && !rule.successes.has_stopped(self.evidence.now_s)
+        });
         if works {
             Level::Note
         } else if outage.not_sent == 0 {
@@ -203,7 +205,7 @@ impl Facts {
 
         let text = format!(
             "{} ran unguarded between {} and {}, while Latchkey was unavailable. Check that time \
-             for double charges",
+             for requests that ran twice",
             many(passed.total(), "request"),
             clock(from_s),
             clock(to_s)
@@ -246,8 +248,14 @@ const fn is_outage(leading: Statistic) -> bool {
     )
 }
 
-fn failures(rule: &str, failing: &Failing<'_>, succeeded: u64) -> Finding {
+/// `status` is the 4xx that most of the requests got, if that is known.
+fn failures(rule: &str, failing: &Failing<'_>, status: Option<u16>, succeeded: u64) -> Finding {
     let (got, page, remedy) = describe(failing.leading);
+    let got = match status {
+        Some(status) => format!("your service's {status}"),
+        None if failing.is_4xx => "your service's 4xx".to_owned(),
+        None => got.to_owned(),
+    };
     let text = format!(
         "{} of {}{} did not succeed since {}, mostly {got}{}",
         count(failing.failed),
@@ -266,13 +274,13 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
         Statistic::Result(RequestResult::Abandoned) => (
             "abandoned",
             "/traffic",
-            "Clients hang up before the service responds, and do not retry. Their requests may \
-             still run. Find out why the service is slow.",
+            "Clients hang up before your service responds, and do not retry. Their requests may \
+             still run. Find out why your service is slow.",
         ),
         Statistic::Result(RequestResult::RequestInProgress) => (
             RequestResult::RequestInProgress.name(),
             "/in-flight",
-            "Earlier requests still hold these keys or sessions. Find out why the service has not \
+            "Earlier requests still hold these keys or sessions. Find out why your service has not \
              answered them.",
         ),
         Statistic::Result(code) => (code.name(), "/conflicts", remedy(code.name())),
@@ -285,13 +293,13 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
         Statistic::Declined | Statistic::ObservedDeclined => (
             "declines",
             "/traffic",
-            "Check your account at the payment provider, and the rule's `outcomes`.",
+            "Find out why your service declines these requests, and check the rule's `outcomes`.",
         ),
         _ => (
-            "errors of the service",
+            "errors of your service",
             "/traffic",
-            "Look for these requests in the service's log. Check its last deploy, and the client's \
-             credentials. If these errors are declines, say so in the rule's `outcomes`.",
+            "Look for these requests in your service's log. Check its last deploy, and the client's \
+             credentials.",
         ),
     }
 }

@@ -147,7 +147,7 @@ pub(super) fn of_request(request: &str) -> String {
     if request.is_empty() { String::new() } else { format!(" ({request})") }
 }
 
-/// A reason in words, and what to do if these requests are payments.
+/// A reason in words, and what to do if these requests need a guard.
 pub(super) fn explain(reason: &str) -> (&str, &'static str) {
     Reason::named(reason)
         .map_or((reason, "Upgrade the servers to see what this means."), |known| known.explained())
