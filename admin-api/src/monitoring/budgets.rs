@@ -64,17 +64,17 @@ pub(super) async fn read(
     let page = within("page", query.page.unwrap_or(1), KNOWN_MAX)?;
 
     let budgets = admin.endpoint.budgets();
-    let (rejected, known, raises) =
-        tokio::try_join!(rejections_of_last_minute(admin), budgets.known(), budgets.raises())?;
+    let (last_minute, known, raises) =
+        tokio::try_join!(LastMinute::read(admin), budgets.known(), budgets.raises())?;
 
     let mut known: Vec<_> = known.into_iter().filter(|(id, _)| scope.has(&id.namespace)).collect();
     known.sort_by_cached_key(|(id, _)| {
         // Only with a `limit` do the budgets that reject the most come first.
-        let urgency = query.limit.map(|_| Reverse(rejected.by(id)));
+        let urgency = query.limit.map(|_| Reverse(last_minute.of(id).rejected));
         (urgency, id.client.is_some(), id.rule.clone(), id.client.clone())
     });
 
-    let rejecting = known.iter().filter(|(id, _)| rejected.by(id) > 0);
+    let rejecting = known.iter().filter(|(id, _)| last_minute.of(id).rejected > 0);
     let rejecting_rules: Vec<_> = rejecting.map(|(id, _)| id.rule.clone()).collect();
     let total = known.len();
     let known: Vec<_> = known.into_iter().skip((page - 1) * limit).take(limit).collect();
@@ -89,8 +89,10 @@ pub(super) async fn read(
         // the retries that they allowed. So `spent` can exceed the quota, which is then shown as
         // `spent`.
         let quota = raises.applied(&id, limits, now).quota(first_executions).max(spent);
+        let retries = last_minute.of(&id);
         views.push(BudgetView {
-            shed_in_a_minute: rejected.by(&id),
+            allowed_in_a_minute: retries.allowed,
+            shed_in_a_minute: retries.rejected,
             raise: raises.of(&id, now).map(shown),
             namespace: id.namespace,
             rule: id.rule,
@@ -110,38 +112,49 @@ pub(super) async fn read(
 /// A budget's namespace, rule and client. The rule's own budget has no client.
 type Owner = (String, String, Option<String>);
 
-/// How many retries each budget has rejected. A rejection counts for one budget only.
-#[derive(Default)]
-struct Rejections(BTreeMap<Owner, u64>);
+#[derive(Clone, Copy, Default)]
+struct Retries {
+    allowed: u64,
+    rejected: u64,
+}
 
-impl Rejections {
-    fn by(&self, id: &AccountId) -> u64 {
+/// Each budget's retries in the last minute. A retry that ran counts for both its client's and its
+/// rule's budget. A rejection counts only for the budget that has rejected it.
+#[derive(Default)]
+struct LastMinute(BTreeMap<Owner, Retries>);
+
+impl LastMinute {
+    async fn read(admin: &Admin) -> Result<Self, StoreError> {
+        let mut last_minute = Self::default();
+        let (_, range) = admin.statistics.window(1);
+        each(&admin.driver, range, |counted: Counted<'_>| last_minute.add(&counted)).await?;
+        Ok(last_minute)
+    }
+
+    fn of(&self, id: &AccountId) -> Retries {
         let owner = (id.namespace.clone(), id.rule.clone(), id.client.clone());
-        self.0.get(&owner).copied().unwrap_or(0)
+        self.0.get(&owner).copied().unwrap_or_default()
     }
 
     fn add(&mut self, counted: &Counted<'_>) {
         let mut sums = Sums::default();
         add_counted(&mut sums, counted);
+        if sums.re_executions + sums.over_budget + sums.over_rule_budget == 0 {
+            return;
+        }
+
         // `over_budget` has all rejections, and `over_rule_budget` those by the rule's own budget.
         let by_rule = sums.over_rule_budget;
         let by_client = sums.over_budget.saturating_sub(by_rule);
 
-        for (client, retries) in [(None, by_rule), (Some(counted.client), by_client)] {
-            if retries > 0 {
-                let client = client.map(str::to_owned);
-                let owner = (counted.namespace.to_owned(), counted.rule.to_owned(), client);
-                *self.0.entry(owner).or_default() += retries;
-            }
+        for (client, rejected) in [(None, by_rule), (Some(counted.client), by_client)] {
+            let client = client.map(str::to_owned);
+            let owner = (counted.namespace.to_owned(), counted.rule.to_owned(), client);
+            let retries = self.0.entry(owner).or_default();
+            retries.allowed += sums.re_executions;
+            retries.rejected += rejected;
         }
     }
-}
-
-async fn rejections_of_last_minute(admin: &Admin) -> Result<Rejections, StoreError> {
-    let mut rejected = Rejections::default();
-    let (_, last_minute) = admin.statistics.window(1);
-    each(&admin.driver, last_minute, |counted: Counted<'_>| rejected.add(&counted)).await?;
-    Ok(rejected)
 }
 
 /// Raise a rule's retry budgets for a while

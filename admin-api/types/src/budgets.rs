@@ -70,6 +70,9 @@ pub struct BudgetView {
     pub quota: u64,
     /// Retries that can still run.
     pub left: u64,
+    /// Retries of this rule or client that ran in the last minute.
+    #[serde(default)]
+    pub allowed_in_a_minute: u64,
     /// Retries that this budget rejected in the last minute.
     pub shed_in_a_minute: u64,
     /// What an operator has added to `min_per_s`. `quota` includes it.

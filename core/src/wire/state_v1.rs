@@ -151,6 +151,7 @@ pub struct ResultCount {
     #[prost(uint64, tag = "4")]
     pub requests: u64,
     /// What the service's response means, such as `succeeded` or `declined`. A replay has only `succeeded`.
+    /// An error about an unknown outcome has `stopped` if the request did not run. Filters up to 0.8.0 do not say.
     #[prost(string, tag = "5")]
     pub headline: ::prost::alloc::string::String,
     /// Whether the rule gives this name to all of its callers.

@@ -242,6 +242,10 @@ statistics! {
         /// `Idempotency-Outcome: not_done`. Observed requests count too.
         #[serde(default, skip_serializing_if = "is_zero")]
         not_done_without_error: NotDoneWithoutError = 102,
+        /// The part of the results `idempotency-outcome-unknown` and `idempotency-attempts-exhausted` that did
+        /// not run, such as retries of a stuck key. Filters up to 0.8.0 do not report it.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        stopped_retries: StoppedRetries = 103,
     }
     Observed {
         /// All of them.

@@ -14,9 +14,17 @@ pub struct Outcomes {
     pub declined: u64,
     /// Requests that got any other error, from the service or from the gateway.
     pub failed: u64,
+    /// The part of `failed` that the service has refused for good, as with a 400. Tables show it as
+    /// "Declined", like its key's page.
+    #[serde(default)]
+    pub refused: u64,
     /// The part of `failed` that may have had an effect, as after a lost response.
     #[serde(default)]
     pub unknown: u64,
+    /// The part of `unknown` that did not run, such as retries of a stuck key. Tables show it as
+    /// "Duplicates stopped".
+    #[serde(default)]
+    pub stopped_retries: u64,
     /// Requests that did not run again: they got a replay, or an error that stops a duplicate.
     pub duplicates_stopped: u64,
     /// Requests whose client hung up, that got a redirect of unknown meaning, or that ran behind an outdated filter.
@@ -28,11 +36,16 @@ impl Outcomes {
     pub const LABELS: [&str; 6] =
         ["Succeeded", "Declined", "Not done", "Unknown", "Duplicates stopped", "Other"];
 
-    /// The numbers that people see. A payment that its key's page calls "Unknown" is never shown as "Not done".
+    /// The numbers that people see, under the words that a key's page has. They divide `failed`,
+    /// which scripts and metrics know as one number.
     #[must_use]
     pub const fn numbers(self) -> [u64; 6] {
-        let failed = self.failed.saturating_sub(self.unknown);
-        [self.succeeded, self.declined, failed, self.unknown, self.duplicates_stopped, self.unclear]
+        let declined = self.declined + self.refused;
+        let not_done = self.failed.saturating_sub(self.refused + self.unknown);
+        let unknown = self.unknown.saturating_sub(self.stopped_retries);
+        let stopped = self.duplicates_stopped + self.stopped_retries;
+
+        [self.succeeded, declined, not_done, unknown, stopped, self.unclear]
     }
 
     /// All guarded requests.
@@ -74,13 +87,16 @@ impl Statistic {
             (RequestResult::Executed, "redirected") => Self::Redirected,
             (RequestResult::Executed, "not_done") => Self::NotDone,
             (RequestResult::Executed, "unknown") => Self::Unknown,
+            (RequestResult::OutcomeUnknown | RequestResult::AttemptsExhausted, "stopped") => {
+                Self::StoppedRetries
+            }
             _ => return None,
         })
     }
 
     /// The statistic for the `headline` of an observed request.
     #[must_use]
-    #[expect(clippy::wildcard_enum_match_arm, reason = "a redirect says nothing about its payment")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a redirect says nothing about its outcome")]
     pub fn of_observed_headline(headline: &str) -> Option<Self> {
         Some(match Self::of_headline(RequestResult::Executed, headline)? {
             Self::Succeeded | Self::Pending => Self::ObservedSucceeded,
@@ -153,13 +169,17 @@ impl Sums {
     pub fn outcomes(&self) -> Outcomes {
         // These errors count as stopped duplicates, so they are taken out of `failed`.
         let stopped = self.count_results(RequestResult::is_stopped_duplicate);
+        let unknown_errors = self.count_of(RequestResult::OutcomeUnknown)
+            + self.count_of(RequestResult::AttemptsExhausted);
+
         let known = Outcomes {
             succeeded: self.succeeded + self.pending,
             declined: self.declined,
             failed: self.service_errors() + self.errors() - stopped,
-            unknown: self.unknown
-                + self.count_of(RequestResult::OutcomeUnknown)
-                + self.count_of(RequestResult::AttemptsExhausted),
+            refused: self.refused_by_service,
+            unknown: self.unknown + unknown_errors,
+            // A client can get its own row between the counts of a result and of its headline.
+            stopped_retries: self.stopped_retries.min(unknown_errors),
             duplicates_stopped: self.count_of(RequestResult::Replayed) + stopped,
             unclear: 0,
         };
@@ -182,5 +202,52 @@ impl Sums {
                 self.add(Statistic::Result(result), number);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The outcomes after a gateway has reported these results, headlines and numbers of requests.
+    fn reported(counts: &[(RequestResult, &str, u64)]) -> Outcomes {
+        let mut sums = Sums::default();
+        for &(result, headline, requests) in counts {
+            sums.add(Statistic::Result(result), requests);
+            if let Some(statistic) = Statistic::of_headline(result, headline) {
+                sums.add(statistic, requests);
+            }
+        }
+        sums.outcomes()
+    }
+
+    fn columns(outcomes: Outcomes) -> Vec<(&'static str, u64)> {
+        let all = Outcomes::LABELS.into_iter().zip(outcomes.numbers());
+        all.filter(|(_, requests)| *requests > 0).collect()
+    }
+
+    #[test]
+    fn people_see_a_stored_refusal_as_declined_and_scripts_as_failed() {
+        let outcomes = reported(&[
+            (RequestResult::Executed, "declined", 1),
+            (RequestResult::Executed, "refused", 2),
+            (RequestResult::Executed, "not_done", 4),
+        ]);
+
+        assert_eq!(columns(outcomes), [("Declined", 3), ("Not done", 4)]);
+        assert_eq!((outcomes.declined, outcomes.failed), (1, 6));
+    }
+
+    #[test]
+    fn people_see_stopped_retries_as_duplicates_and_scripts_as_unknown() {
+        let outcomes = reported(&[
+            (RequestResult::Executed, "unknown", 1),
+            (RequestResult::OutcomeUnknown, "", 2),
+            (RequestResult::OutcomeUnknown, "stopped", 4),
+            (RequestResult::AttemptsExhausted, "stopped", 8),
+        ]);
+
+        assert_eq!(columns(outcomes), [("Unknown", 3), ("Duplicates stopped", 12)]);
+        assert_eq!((outcomes.failed, outcomes.unknown, outcomes.duplicates_stopped), (15, 15, 0));
     }
 }

@@ -53,7 +53,7 @@ fn no_gateways() -> AnyView {
 }
 
 fn table(list: page::Data<GatewayList>) -> AnyView {
-    let heads = ["Gateway", "Last seen", "Running", "Filter version", "Configuration"];
+    let heads = ["Gateway", "Last seen", "Running at last call", "Filter version", "Configuration"];
     let rows = part(list, |list| {
         // The server sorts workers by node, so each chunk is one gateway.
         list.workers.chunk_by(|one, next| one.node == next.node).map(row).collect_view()
@@ -130,7 +130,7 @@ fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
         <tr>
             <th scope="row">{latest.node.clone()}</th>
             <td><Badge text tone />{ago}</td>
-            <NumberCell label="Running" text=time::count(running) />
+            <NumberCell label="Running at last call" text=time::count(running) />
             <TextCell label="Filter version" text=versions.join(", ") />
             <TextCell label="Configuration" text=hashes.join(", ") />
         </tr>

@@ -3,6 +3,7 @@
 use latchkey_api::budgets::BudgetList;
 use latchkey_api::statistics::{Open, Statistics, Sums};
 
+use super::chart::WINDOWS;
 pub use super::deprecated::{keys_in_flight, traffic};
 use super::route::{Link, Route};
 use super::series::{share, total};
@@ -26,16 +27,31 @@ pub struct Figure {
     pub to: Link,
 }
 
-/// The overview's three figures: keys in flight, the conflict rate, and retry budgets.
+/// The overview's three figures: keys in flight, the conflict rate, and retry budgets. Each note
+/// names its period.
 #[must_use]
 pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
     let sums = total(statistics, None);
-    vec![in_flight(&statistics.open), conflict_rate(&sums), retry_budgets(budgets, &sums)]
+    let period = period(statistics);
+    vec![
+        in_flight(&statistics.open),
+        conflict_rate(&sums, &period),
+        retry_budgets(budgets, &sums, &period),
+    ]
+}
+
+/// The window of `statistics`, as its button names it: `Last 24 h`.
+fn period(statistics: &Statistics) -> String {
+    let minutes = statistics.to_s.saturating_sub(statistics.from_s) / 60;
+    match WINDOWS.iter().find(|(window, _)| *window == minutes) {
+        Some((_, name)) => format!("Last {name}"),
+        None => format!("Last {minutes} min"),
+    }
 }
 
 fn in_flight(open: &Open) -> Figure {
     let more = if open.more { "+" } else { "" };
-    let mut parts = vec![format!("{} running", count(open.in_progress))];
+    let mut parts = vec![format!("Now: {} running", count(open.in_progress))];
     let stuck = open.lost + open.exhausted + open.held;
     if stuck > 0 {
         parts.push(format!("{} stuck", count(stuck)));
@@ -60,7 +76,7 @@ fn in_flight(open: &Open) -> Figure {
     }
 }
 
-fn conflict_rate(sums: &Sums) -> Figure {
+fn conflict_rate(sums: &Sums, period: &str) -> Figure {
     let conflicts = sums.all_conflicts();
     let requests = sums.outcomes().total();
     Figure {
@@ -68,7 +84,7 @@ fn conflict_rate(sums: &Sums) -> Figure {
         label: "Conflict rate",
         value: share(conflicts, requests),
         note: format!(
-            "{} of {} found their key running",
+            "{period}: {} of {} found their key running",
             count(conflicts),
             many(requests, "request")
         ),
@@ -77,15 +93,19 @@ fn conflict_rate(sums: &Sums) -> Figure {
     }
 }
 
-fn retry_budgets(budgets: &BudgetList, sums: &Sums) -> Figure {
+fn retry_budgets(budgets: &BudgetList, sums: &Sums, period: &str) -> Figure {
     let allowed = count(sums.re_executions);
     let rejected = count(sums.over_budget);
-    let retries = format!("Retries: {allowed} allowed, {rejected} rejected");
+    let noun = if sums.re_executions == 1 { "retry" } else { "retries" };
+    let retries = format!("{period}: {allowed} {noun} allowed, {rejected} rejected");
+
     let (value, note) = match (budgets.total, budgets.rejecting) {
-        (0, _) => ("None".to_owned(), "No budget is in use".to_owned()),
-        (_, 0) if sums.over_budget > 0 => ("Recovered".to_owned(), format!("{retries} earlier")),
+        (0, _) => ("None".to_owned(), "Last 24 h: no budget in use".to_owned()),
+        (_, 0) if sums.over_budget > 0 => ("Recovered".to_owned(), retries),
         (_, 0) => ("OK".to_owned(), retries),
-        (all, rejecting) => (format!("{rejecting} of {all}"), format!("used up. {retries}")),
+        (all, rejecting) => {
+            (format!("{rejecting} of {all}"), format!("used up in the last minute. {retries}"))
+        }
     };
 
     Figure {
@@ -101,6 +121,26 @@ fn retry_budgets(budgets: &BudgetList, sums: &Sums) -> Figure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::logic::series::tests::statistics;
+
+    #[test]
+    fn each_figure_names_its_period() {
+        let budgets = BudgetList { total: 5, rejecting: 2, ..BudgetList::default() };
+        for (minutes, period) in [(15, "Last 15 min"), (1_440, "Last 24 h"), (20, "Last 20 min")] {
+            let window =
+                Statistics { from_s: 600, to_s: 600 + minutes * 60, ..statistics(10, 1, &[]) };
+            let notes =
+                Vec::from_iter(watched(&window, &budgets).into_iter().map(|tile| tile.note));
+            assert_eq!(
+                notes,
+                [
+                    "Now: 0 running".to_owned(),
+                    format!("{period}: 0 of 0 requests found their key running"),
+                    format!("used up in the last minute. {period}: 0 retries allowed, 0 rejected"),
+                ]
+            );
+        }
+    }
 
     #[test]
     fn in_flight_counts_each_key_once_and_none_that_waits_for_a_retry() {
@@ -116,7 +156,7 @@ mod tests {
         let earlier = Sums { over_budget: 895, ..Sums::default() };
         let shown = |total, rejecting| {
             let budgets = BudgetList { total, rejecting, ..BudgetList::default() };
-            let figure = retry_budgets(&budgets, &earlier);
+            let figure = retry_budgets(&budgets, &earlier, "Last 1 h");
             (figure.value, figure.needs_attention)
         };
         assert_eq!(shown(0, 0), ("None".to_owned(), false));

@@ -14,6 +14,7 @@ use std::rc::Rc;
 
 use latchkey_core::config::{ClientName, Config};
 use latchkey_core::http::classify::Meaning;
+use latchkey_core::http::problem::Kind;
 use latchkey_core::request::misses::{MissCounts, Missed, Reason, keep_leading};
 use latchkey_core::wire::state_v1::{MissCount, ResultCount, ResultReport};
 
@@ -28,6 +29,9 @@ pub(super) const ABANDONED: &str = "abandoned";
 
 /// Envoy has answered with an error of its own.
 pub(super) const ENVOY_ERROR: &str = "envoy-error";
+
+/// The headline of a request that did not run, because an earlier request's outcome is unknown.
+const STOPPED: &str = "stopped";
 
 /// Once a statistics report has this many request counters, further counters omit the client's
 /// name. Unauthenticated senders can make up any number of client names.
@@ -74,8 +78,8 @@ struct MissKind {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct ClientResult {
     result: &'static str,
-    /// The one word that says whether the payment went through, such as succeeded or declined.
-    /// Empty unless the client has got a response of the service.
+    /// The one word that says whether the request went through, such as succeeded or declined.
+    /// Empty unless the client has got a response of the service, or the request was [`STOPPED`].
     headline: &'static str,
 }
 
@@ -195,6 +199,9 @@ impl Results {
 
         let headline = match meaning {
             Some(meaning) if matches!(result, EXECUTED | REPLAYED) => meaning.headline(),
+            // The request whose response was lost gets the same error code as its retries, which do
+            // not run. Only a request that ran has a meaning.
+            None if reports_unknown_outcome(result) => STOPPED,
             Some(_) | None => "",
         };
         self.add(attribution, ClientResult { result, headline }, is_conflict);
@@ -362,4 +369,8 @@ impl Results {
     pub(super) fn is_empty(&self) -> bool {
         self.queued_reports() == 0 && !self.has_counts()
     }
+}
+
+fn reports_unknown_outcome(result: &str) -> bool {
+    result == Kind::OutcomeUnknown.slug() || result == Kind::AttemptsExhausted.slug()
 }

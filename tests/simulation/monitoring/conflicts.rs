@@ -2,7 +2,7 @@
 
 use latchkey_api::client_reports::ClientReport;
 use latchkey_api::keys::list::{FoundKeys, KeyPage};
-use latchkey_api::statistics::{Statistics, Whole};
+use latchkey_api::statistics::{Outcomes, Statistics, Whole};
 use latchkey_fuzz::envoy::upstream::Upstream;
 use serde_json::{Value, json};
 
@@ -117,6 +117,39 @@ async fn each_request_that_finds_its_key_order_or_session_running_is_one_conflic
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_request_counts_under_the_word_of_its_key_and_its_retries_as_stopped() {
+    let one_attempt = json!({"on_ambiguous": "reexecute", "retry": {"attempts_max": 1}});
+    let cases = [
+        (json!({}), "201"),
+        (json!({}), "400"),
+        (json!({}), "402"),
+        (json!({}), "500"),
+        (json!({}), "reset"),
+        (one_attempt, "reset"),
+    ];
+    for (fields, answer) in cases {
+        let mut site = Site::with_two_gateways(&fields).await;
+        for gateway in [0, 0, 1, 1] {
+            site.send(gateway, pay("a").with("x-answer", answer)).await;
+            site.pass(10).await;
+        }
+
+        let word = site.search("a").await.keys[0].headline_label();
+        let numbers = site.only_whole().await.sums.outcomes().numbers();
+        let mut columns = Vec::from_iter(Outcomes::LABELS.into_iter().zip(numbers));
+        columns.retain(|(_, requests)| *requests > 0);
+        assert_eq!(columns, [(word, 1), ("Duplicates stopped", 3)], "{answer} with {fields}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn duplicates_that_wait_for_a_lost_response_are_no_further_unknown_outcomes() {
+    let fields = json!({"on_conflict": {"wait": {"timeout_ms": 10_000}}});
+    let outcomes = play(&fields, "a", End::ResponseLost).await.sums.outcomes();
+    assert_eq!(outcomes.numbers(), [1, 0, 0, 1, 4, 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn retries_after_the_end_are_no_conflicts_and_only_the_lost_response_is_in_flight() {
     let mut site = Site::with_two_gateways(&json!({"on_conflict": {"wait": {}}})).await;
     for answer in ["201", "wait", "reset"] {
@@ -127,7 +160,7 @@ async fn retries_after_the_end_are_no_conflicts_and_only_the_lost_response_is_in
     site.pass(10).await;
     let Statistics { wholes, open, .. } = site.get("/statistics?by=total").await;
     let sums = &wholes[0].sums;
-    assert_eq!((sums.all_conflicts(), sums.outcomes().numbers()), (0, [1, 0, 2, 2, 1, 0]));
+    assert_eq!((sums.all_conflicts(), sums.outcomes().numbers()), (0, [1, 0, 2, 1, 2, 0]));
     assert_eq!(sums.outcomes().failed, 4, "the released member includes the unknown outcomes");
     assert_eq!((open.in_flight(), open.retryable), (1, 1));
     for (in_flight, key) in [(true, "reset"), (false, "wait")] {

@@ -104,6 +104,46 @@ async fn budgets_show_what_is_spent_and_left() {
     assert_eq!(numbers, [0, 1, 1, 0].map(Some));
 }
 
+#[tokio::test]
+async fn a_budget_has_its_allowed_and_rejected_retries_of_the_same_minute() {
+    let world = World::start().await;
+    let limits = Limits { ratio_permille: 500, min_per_s: 0, window_s: 10 };
+    let budget = Budget { rule: Some(limits), client: Some(limits) };
+    let mut claim = claim("a", OnAmbiguous::Hold, 1);
+    claim.budget = budget;
+    claim.subject.client = "acme".to_owned();
+    let event = Event::Filter { void_after: StoreTime(u64::MAX), event: FilterEvent::Claim(claim) };
+    let operation = Operation { identity: identity("a"), event };
+    world.endpoint.budgets().apply(vec![operation]).await.unwrap();
+    world.endpoint.budgets().flush().await.unwrap();
+
+    // All of these have left the budgets' own window of ten seconds.
+    let now_s = world.clock.now().0 / 1_000_000;
+    let counted = world.endpoint.statistics();
+    for (age_s, client, what, retries) in [
+        (30, "acme", Statistic::ReExecutions, 10),
+        (30, "acme", Statistic::OverBudget, 8),
+        (30, "acme", Statistic::OverRuleBudget, 3),
+        (30, "other", Statistic::ReExecutions, 2),
+        (120, "acme", Statistic::ReExecutions, 100),
+        (120, "acme", Statistic::OverBudget, 100),
+    ] {
+        counted.add(now_s - age_s, ["prod", "payments", client], what, retries);
+    }
+    counted.flush(&world.driver).await.unwrap();
+
+    let list: BudgetList = serde_json::from_value(world.get("/budgets").await).unwrap();
+    let retries = list.budgets.iter().map(|budget| {
+        (
+            budget.client.as_deref(),
+            budget.spent,
+            budget.allowed_in_a_minute,
+            budget.shed_in_a_minute,
+        )
+    });
+    assert_eq!(Vec::from_iter(retries), [(None, 0, 12, 3), (Some("acme"), 0, 10, 5)]);
+}
+
 /// The events of one listener, as they come.
 struct Listener(axum::body::BodyDataStream);
 

@@ -1,5 +1,5 @@
-//! The page of retry budgets, which limit the retries that reach a service: what is used and
-//! rejected.
+//! The page of retry budgets, which limit the retries that reach a service: what they allow
+//! and reject.
 
 mod raise;
 
@@ -16,7 +16,7 @@ use super::widgets::live::live;
 use super::widgets::notices::Empty;
 use super::widgets::page::{PageContent, part};
 use super::widgets::status::PageHeader;
-use super::widgets::table::{NumberCell, Table};
+use super::widgets::table::{NumberCell, Table, TableCard};
 use super::widgets::times::clock;
 use super::widgets::{chart, icons, page};
 use crate::logic::chart::{ChartQuery, retries};
@@ -26,10 +26,10 @@ use crate::logic::route::Route;
 use crate::logic::series::{percent, points, rate};
 use crate::logic::time::count;
 use crate::logic::words::{Tone, many};
+pub(crate) use raise::{RaiseButton, RaiseDialog, Raising};
 
 /// A budget is "Nearly used up" above this share of its quota.
 const NEARLY_USED_THOUSANDTHS: u64 = 800;
-pub(crate) use raise::{RaiseButton, RaiseDialog, Raising};
 
 /// Budgets on a page.
 const LIMIT: usize = 50;
@@ -180,9 +180,15 @@ fn table(app: App, budgets: &[BudgetView], rejected: &[Whole]) -> AnyView {
             <p class="faint">"Not shown: "{many(idle.len() as u64, "budget")}" of idle clients."</p>
         }
     });
-    let heads = ["Budget", "Used", "Rejected (1 min)", "Limit"];
-    view! { <Table id="budgets" label="Retry budgets" heads numbers=2..4>{rows}</Table>{hidden} }
-        .into_any()
+    let title = "Retries in the last minute";
+    let heads = ["Budget", "State", "Allowed", "Rejected", "Limit"];
+    view! {
+        <TableCard title>
+            <Table id="budgets" label=title heads numbers=2..5>{rows}</Table>
+        </TableCard>
+        {hidden}
+    }
+    .into_any()
 }
 
 fn row(app: App, budget: &BudgetView) -> AnyView {
@@ -205,32 +211,11 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
     view! {
         <tr>
             <th scope="row"><a href=over_time>{name}</a></th>
-            <td><span class="meter-line">{meter(budget, tone)}<Badge text tone /></span></td>
-            <NumberCell label="Rejected (1 min)" text=count(budget.shed_in_a_minute) />
+            <td><Badge text tone /></td>
+            <NumberCell label="Allowed" text=count(budget.allowed_in_a_minute) />
+            <NumberCell label="Rejected" text=count(budget.shed_in_a_minute) />
             <NumberCell label="Limit" text=limit(budget) />
         </tr>
-    }
-    .into_any()
-}
-
-/// A bar that shows how many of the allowed retries (the quota) have run.
-fn meter(budget: &BudgetView, tone: Tone) -> AnyView {
-    if budget.quota == 0 {
-        return "No retries earned yet".into_any();
-    }
-
-    let spent = format!("{} of {}", count(budget.spent), count(budget.quota));
-    let label = format!("{spent} used");
-    view! {
-        <meter
-            class=tone.class()
-            min="0"
-            max=budget.quota.to_string()
-            value=budget.spent.to_string()
-            aria-label=label
-        >
-        </meter>
-        <span>{spent}</span>
     }
     .into_any()
 }

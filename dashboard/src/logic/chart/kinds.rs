@@ -24,17 +24,16 @@ fn chart(points: &Points, shape: Shape, unit: Unit, series: &[Series]) -> Chart 
 /// What clients got. Each request counts once.
 #[must_use]
 pub fn outcomes(points: &Points) -> Chart {
-    let [succeeded, declined, failed, unknown, stopped, other] = Outcomes::LABELS;
-    let series: [Series; 6] = [
-        // `failed` includes the unknown outcomes, which have their own series.
-        (failed, 7, |sums| Some(sums.outcomes().failed - sums.outcomes().unknown)),
-        (unknown, 5, |sums| Some(sums.outcomes().unknown)),
-        (declined, 3, |sums| Some(sums.outcomes().declined)),
-        (succeeded, 1, |sums| Some(sums.outcomes().succeeded)),
-        (stopped, 2, |sums| Some(sums.outcomes().duplicates_stopped)),
-        (other, 6, |sums| Some(sums.outcomes().unclear)),
-    ];
-    chart(points, Shape::Stacked, Unit::Count, &series)
+    // The position in `Outcomes::LABELS` and the colour of each layer, from the bottom.
+    const LAYERS: [(usize, u8); 6] = [(2, 7), (3, 5), (1, 3), (0, 1), (4, 2), (5, 6)];
+
+    let numbers = Vec::from_iter(points.sums.iter().map(|sums| sums.outcomes().numbers()));
+    let layers = LAYERS.map(|(position, number)| Layer {
+        name: Outcomes::LABELS[position],
+        number,
+        values: numbers.iter().map(|point| Some(point[position])).collect(),
+    });
+    Chart { layers: layers.into(), ..chart(points, Shape::Stacked, Unit::Count, &[]) }
 }
 
 /// The share of requests that arrived while the same key was still running.
@@ -157,6 +156,18 @@ mod tests {
         assert_eq!(
             bars(&errors(&points)),
             [("Order missing", 150), ("Order completed", 5), ("Other errors", 1)]
+        );
+    }
+
+    #[test]
+    fn the_chart_of_outcomes_has_the_words_of_the_tables() {
+        let mut points = got(&[("executed", 3), ("idempotency-outcome-unknown", 12)]);
+        points.sums[0].succeeded = 1;
+        points.sums[0].refused_by_service = 2;
+        points.sums[0].stopped_retries = 8;
+        assert_eq!(
+            bars(&outcomes(&points)),
+            [("Unknown", 4), ("Declined", 2), ("Succeeded", 1), ("Duplicates stopped", 8)]
         );
     }
 

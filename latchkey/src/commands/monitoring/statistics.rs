@@ -7,6 +7,7 @@ use latchkey_api::results::error_rows;
 use latchkey_api::statistics::{
     By, HISTORY_MINUTES, Savings, Statistics, StatisticsQuery, Sums, Whole,
 };
+use latchkey_api::text::many;
 
 use crate::commands::shared::arguments::{Watched, named};
 use crate::commands::shared::failure::Failure;
@@ -78,6 +79,7 @@ fn print_statistics(statistics: &Statistics, by: By, minutes: u64) {
     } else {
         sum_table(&statistics.wholes, unnamed)
     };
+    print_period(minutes);
     table.print(&format!("No requests in the last {minutes} minutes.\n"));
 
     let errors: u64 = error_rows(&statistics.wholes).iter().map(|row| row.count).sum();
@@ -92,7 +94,15 @@ fn print_statistics(statistics: &Statistics, by: By, minutes: u64) {
     }
 
     print_observed(&statistics.wholes);
-    print(&format!("\n{}", open_keys(statistics)));
+    let heading = if is_for_people() { "Keys now\n" } else { "" };
+    print(&format!("\n{heading}{}", open_keys(statistics)));
+}
+
+/// Tells people which time the numbers below cover. Scripts expect a table in the first line.
+pub(super) fn print_period(minutes: u64) {
+    if is_for_people() {
+        print(&format!("The last {}\n", many(minutes, "minute")));
+    }
 }
 
 /// What rules in observe mode would have done, if there are any.

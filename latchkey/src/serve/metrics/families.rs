@@ -78,7 +78,9 @@ pub(super) const GATEWAY_WORKERS: Family = gauge(
 );
 pub(super) const GATEWAY_EXECUTIONS: Family = gauge(
     "latchkey_gateway_executions_in_flight",
-    "Running attempts of those workers at their last call.",
+    "Running attempts of those workers at their last call to this server. They may have ended \
+     since, and a worker calls several servers, so do not sum this gauge. Sum Envoy's \
+     `latchkey_executions_in_flight` instead.",
 );
 pub(super) const BATCHES: Family =
     counter("latchkey_batches_total", "Batches of operations, by result.");
