@@ -221,7 +221,7 @@ fn subject(entry: &AuditEntry) -> AnyView {
 }
 
 /// What an auditor needs besides the reason: the safety warnings (doubts) that the operator
-/// overrode, how long a key was kept, and how to find an expired key at the payment provider.
+/// overrode, how long a key was kept, and how to find an expired key in the service's records.
 fn details(entry: &AuditEntry) -> AnyView {
     let overridden = (!entry.despite.is_empty())
         .then(|| view! { <div class="faint">"Overridden:"{doubts::list(&entry.despite)}</div> });
@@ -230,7 +230,7 @@ fn details(entry: &AuditEntry) -> AnyView {
     });
     let expired = entry.expired_key.as_ref().map(|key| {
         let names = format!(
-            "Client {}, rule {}, first sent on {}. Search your provider for ",
+            "Client {}, rule {}, first sent on {}. Key that your service got: ",
             words::client(&key.client),
             key.rule,
             date_and_time(key.created_at_us)

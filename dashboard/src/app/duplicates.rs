@@ -1,4 +1,4 @@
-//! The page where operators check for double payments. It lists requests that may have run twice,
+//! The page where operators check for duplicates. It lists requests that may have run twice,
 //! and retries that ran after an operator had released (unblocked) their key. Filters are in the
 //! URL.
 

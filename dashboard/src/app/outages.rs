@@ -3,6 +3,8 @@
 
 use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::outages::{Outage, OutageList, WaitingClient};
+use latchkey_api::overview::Overview;
+use latchkey_api::overview::status::{Finding, FindingKind};
 use leptos::prelude::*;
 
 use super::App;
@@ -66,13 +68,53 @@ fn OutageCards(app: App, data: page::Data<OutageList>, raising: Raising) -> impl
 #[component]
 fn OutageCard(app: App, outage: Memo<Outage>, raising: Raising) -> impl IntoView {
     let actions = Memo::new(move |_| outage.with(Actions::of));
+    let keys = Memo::new(move |_| outage.with(Outage::keys_query));
     view! {
         <div class="card outage">
             {live(move || summary(outage.get()))}
             {live(move || waiting_clients(app, outage.get()))}
-            <div class="buttons start">{live(move || actions.get().view(raising))}</div>
+            <div class="buttons start">
+                <KeysLink class="button small" text="Open keys" query=keys />
+                {live(move || actions.get().view(raising))}
+            </div>
         </div>
     }
+}
+
+/// The overview's link to the keys of the outage that `finding` is about. Nothing for other
+/// findings.
+#[component]
+pub(crate) fn OutageKeysLink(data: page::Data<Overview>, finding: Finding) -> impl IntoView {
+    let query = page::select(data, move |overview| {
+        outage_of(&finding, &overview.outages.outages)?.keys_query()
+    });
+
+    view! { <KeysLink class="outage-keys" text="Open its keys" query /> }
+}
+
+/// A finding names its outage by the rule and the start, or else means the one that goes on.
+fn outage_of<'a>(finding: &Finding, outages: &'a [Outage]) -> Option<&'a Outage> {
+    if finding.kind != FindingKind::Outage {
+        return None;
+    }
+
+    let mut of_rule = outages.iter().filter(|outage| outage.rule == finding.rule);
+    let by_start = of_rule.clone().find(|outage| finding.times_s.first() == Some(&outage.from_s));
+    by_start.or_else(|| of_rule.find(|outage| outage.ongoing))
+}
+
+/// A link to the keys of an outage, while it has any. Their period grows as long as the outage goes
+/// on, so only the link's address is updated.
+#[component]
+fn KeysLink(
+    /// The link's CSS class.
+    class: &'static str,
+    text: &'static str,
+    query: Memo<Option<KeyQuery>>,
+) -> impl IntoView {
+    let has_keys = Memo::new(move |_| query.with(Option::is_some));
+    let address = move || query.get().map(|query| href(&Route::InFlight, &write(&query)));
+    live(move || has_keys.get().then(|| view! { <a class=class href=address>{text}</a> }))
 }
 
 fn summary(outage: Outage) -> AnyView {
@@ -93,7 +135,9 @@ fn summary(outage: Outage) -> AnyView {
     view! { <Notice tone title detail>{more}</Notice> }.into_any()
 }
 
-fn waiting_clients(app: App, Outage { rule, clients, from_s, .. }: Outage) -> Option<AnyView> {
+fn waiting_clients(app: App, outage: Outage) -> Option<AnyView> {
+    let keys = outage.keys_query()?;
+    let Outage { rule, clients, from_s, .. } = outage;
     if clients.is_empty() {
         return None;
     }
@@ -101,11 +145,11 @@ fn waiting_clients(app: App, Outage { rule, clients, from_s, .. }: Outage) -> Op
     // Screen readers list the tables of all cards by name.
     let label = format!("Clients that wait for {rule} since {}", clock(from_s));
     let heads = ["Client", "Open keys", "Has waited for", "Still retries"];
-    let rows = clients.iter().map(|client| row(app, &rule, client)).collect_view();
+    let rows = clients.iter().map(|client| row(app, &keys, client)).collect_view();
     Some(view! { <Table label heads numbers=1..3>{rows}</Table> }.into_any())
 }
 
-/// What the links and the button of a card depend on.
+/// What the link to the chart and the button of a card depend on.
 #[derive(Clone, PartialEq)]
 struct Actions {
     rule: String,
@@ -127,11 +171,9 @@ impl Actions {
 
         let rule = Some(self.rule).filter(|rule| !rule.is_empty());
         let from = Some(self.from_s.saturating_sub(CHART_LEAD_S));
-        let keys = write(&KeyQuery { rule: rule.clone(), ..KeyQuery::default() });
         let chart = write(&ChartQuery { rule, from, ..ChartQuery::default() });
 
         view! {
-            <a class="button small" href=href(&Route::InFlight, &keys)>"Open keys"</a>
             <a class="button small" href=href(&Route::Conflicts, &chart)>"Rejected requests"</a>
             {button}
         }
@@ -139,12 +181,8 @@ impl Actions {
     }
 }
 
-fn row(app: App, rule: &str, waiting: &WaitingClient) -> AnyView {
-    let keys = KeyQuery {
-        rule: Some(rule.to_owned()),
-        client: Some(waiting.client.clone()),
-        ..KeyQuery::default()
-    };
+fn row(app: App, outage_keys: &KeyQuery, waiting: &WaitingClient) -> AnyView {
+    let keys = KeyQuery { client: Some(waiting.client.clone()), ..outage_keys.clone() };
     view! {
         <tr>
             <th scope="row">

@@ -10,6 +10,7 @@ use leptos::prelude::*;
 
 use super::browser::dom;
 use super::browser::poll::Poll;
+use super::outages::OutageKeysLink;
 use super::traffic::{ObservationsCard, ObservedChart, OutcomesChart, RulesCard};
 use super::widgets::chart::WindowChoices;
 use super::widgets::figures::Figures;
@@ -17,6 +18,7 @@ use super::widgets::icons::Icon;
 use super::widgets::live::live;
 use super::widgets::page::PageContent;
 use super::widgets::status::PageHeader;
+use super::widgets::text::with_code;
 use super::widgets::times::clock;
 use super::widgets::{icons, page};
 use super::{App, traffic};
@@ -50,7 +52,7 @@ fn Content(app: App, poll: Poll, data: page::Data<Overview>) -> impl IntoView {
 
     let verdict = move || {
         if must_act.get() {
-            finding_list("verdict", "Needs attention", &findings.get(), Tone::Warn)
+            finding_list(data, "verdict", "Needs attention", &findings.get(), Tone::Warn)
         } else if poll.failure().is_some() {
             // An old "No problem seen" is no evidence.
             ().into_any()
@@ -58,6 +60,8 @@ fn Content(app: App, poll: Poll, data: page::Data<Overview>) -> impl IntoView {
             calm(data, &idle_notes.get())
         }
     };
+    let note_list =
+        move || finding_list(data, "past-outages", "Notes", &past_outages.get(), Tone::Calm);
     let main_chart = move || {
         if all_observe.get() {
             view! { <ObservedChart app data /> }.into_any()
@@ -72,7 +76,7 @@ fn Content(app: App, poll: Poll, data: page::Data<Overview>) -> impl IntoView {
             {live(move || (!all_observe.get()).then(|| view! { <Figures app figures /> }))}
             <RulesCard app data />
             {live(move || some_observe.get().then(|| view! { <ObservationsCard app data /> }))}
-            {live(move || finding_list("past-outages", "Notes", &past_outages.get(), Tone::Calm))}
+            {live(note_list)}
             <div class="choices"><WindowChoices app route=Route::Overview /></div>
             {live(main_chart)}
         </div>
@@ -97,6 +101,7 @@ fn calm(data: page::Data<Overview>, idle: &[Finding]) -> AnyView {
 
 /// A notice for each of `found`: red if it is urgent, and otherwise in the `usual` tone.
 fn finding_list(
+    data: page::Data<Overview>,
     class: &'static str,
     label: &'static str,
     found: &[Finding],
@@ -113,9 +118,10 @@ fn finding_list(
                 <Icon paths=icons::of_tone(tone) />
                 <div>
                     <a href=format!("{}{}", dom::base(), finding.page)>
-                        {finding.text_with(clock)}
+                        {with_code(&finding.text_with(clock))}
                     </a>
-                    <p class="remedy">{finding.remedy.clone()}</p>
+                    <OutageKeysLink data finding=finding.clone() />
+                    <p class="remedy">{with_code(&finding.remedy)}</p>
                 </div>
             </li>
         }

@@ -9,6 +9,8 @@ use latchkey_api::keys::operations::Operated;
 use latchkey_api::keys::{KeyState, KeySummary};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
+use super::words;
+
 /// What the dialog does to its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -27,6 +29,32 @@ impl Task {
             (Self::Decide(action), None) => label(action).to_owned(),
             (Self::Keep, Some(object)) => format!("Keep {object} longer"),
             (Self::Keep, None) => "Keep longer".to_owned(),
+        }
+    }
+
+    /// The keys of a `selection` that the dialog sends. `force` includes running keys.
+    ///
+    /// A release leaves out the keys that must wait. If their wait ended while the dialog was open,
+    /// the server would release more keys than the button has named.
+    #[must_use]
+    pub fn keys_to_send(self, selection: &[KeySummary], force: bool) -> Vec<&KeySummary> {
+        if self != Self::Decide(KeyAction::Release) {
+            return selection.iter().collect();
+        }
+
+        let is_forced = |key: &KeySummary| force && key.may_run_until_us.is_none();
+        selection.iter().filter(|key| !key.must_wait() || is_forced(key)).collect()
+    }
+
+    /// The button that sends `count` keys of a selection. It says "up to" for a decision, because
+    /// only the server knows which keys have a doubt.
+    #[must_use]
+    pub fn selection_button(self, count: usize) -> String {
+        let keys = words::keys(count);
+        match self {
+            _ if count == 0 => self.phrase(None),
+            Self::Decide(_) => self.phrase(Some(&format!("up to {keys}"))),
+            Self::Keep => self.phrase(Some(&keys)),
         }
     }
 }
@@ -107,6 +135,7 @@ pub fn hindrance(action: KeyAction, state: impl Into<Open<KeyState>>, me: &Me) -
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::logic::gateways::tests::key;
 
     fn me(role: Role, read_only: bool) -> Me {
         Me {
@@ -119,6 +148,24 @@ mod tests {
             version: String::new(),
             links: Vec::new(),
         }
+    }
+
+    #[test]
+    fn a_release_neither_sends_nor_promises_the_keys_that_must_wait() {
+        let selection = [
+            key("ready", KeyState::Held),
+            KeySummary { may_run_until_us: Some(7), ..key("timed-out", KeyState::Held) },
+            key("running", KeyState::InProgress),
+        ];
+        let sent = |task: Task, force| -> Vec<_> {
+            task.keys_to_send(&selection, force).iter().map(|key| key.identity.clone()).collect()
+        };
+
+        let release = Task::Decide(KeyAction::Release);
+        assert_eq!(sent(release, false), ["ready"]);
+        assert_eq!(sent(release, true), ["ready", "running"]);
+        assert_eq!(sent(Task::Keep, false).len(), 3);
+        assert_eq!(release.selection_button(163), "Release up to 163 keys");
     }
 
     #[test]

@@ -1,10 +1,25 @@
 //! Filters are in the URL: you can share a view, bookmark it, and go back to it.
 
 use latchkey_api::Named as _;
-use latchkey_api::keys::KeyState;
 use latchkey_api::keys::list::KeyQuery;
+use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause, KeyState};
+use latchkey_api::text::in_reading_order;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+use super::{time, words};
+
+/// The fields of a [`KeyQuery`] that sort and page, and so are no filters.
+const NO_FILTERS: [&str; 4] = ["sort", "reverse", "page", "limit"];
+
+/// A filter that the address has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ActiveFilter {
+    /// Such as `Status: 500`.
+    pub text: String,
+    /// The query without this filter.
+    pub without: KeyQuery,
+}
 
 /// The states that keys in a list can have. Completed keys are found by name.
 pub fn listed() -> impl Iterator<Item = KeyState> {
@@ -37,10 +52,59 @@ pub fn narrows(query: &KeyQuery) -> bool {
     *query != KeyQuery { sort, reverse, page, limit, ..KeyQuery::default() }
 }
 
+/// Each filter of `query`. `write_time` writes a time for people.
+///
+/// They are read from the address and not from the fields, so that no filter can hide keys unseen.
+pub fn active(query: &KeyQuery, write_time: fn(u64) -> String) -> Vec<ActiveFilter> {
+    let fields: Vec<(String, String)> = read(&write(query));
+
+    let mut filters = Vec::new();
+    for (name, value) in &fields {
+        if NO_FILTERS.contains(&name.as_str()) {
+            continue;
+        }
+
+        let others: Vec<_> = fields.iter().filter(|(other, _)| other != name).collect();
+        filters.push(ActiveFilter {
+            text: in_reading_order(&describe(query, name, value, write_time)),
+            without: read(&write(&others)),
+        });
+    }
+    filters
+}
+
+/// What people read for the field `name` of `query`, which has this `value` in the address.
+fn describe(query: &KeyQuery, name: &str, value: &str, write_time: fn(u64) -> String) -> String {
+    let number = value.parse::<u64>().unwrap_or_default();
+    let yes_or_no = if value == "true" { "yes" } else { "no" };
+    let text = if value.is_empty() { "none" } else { value };
+
+    match name {
+        "state" => format!("State: {}", query.state.map_or("", KeyState::label)),
+        "in_flight" => format!("In flight: {yes_or_no}"),
+        "stuck" => format!("Stuck: {yes_or_no}"),
+        "needs_approval" => format!("{APPROVAL_LABEL}: {yes_or_no}"),
+        "asking" => format!("{ASKING_LABEL}: {yes_or_no}"),
+        "cause" => format!("Cause: {}", query.cause.map_or("", Cause::label)),
+        "rule" => format!("Rule: {text}"),
+        "client" => format!("Client: {}", words::client(value)),
+        "gateway" => format!("Gateway: {text}"),
+        "age_min_s" => format!("Older than: {}", time::span(number.saturating_mul(1_000_000))),
+        "attempt_min" => format!("Attempts: at least {text}"),
+        "namespace" => format!("Namespace: {text}"),
+        "method" => format!("Method: {text}"),
+        "path" => format!("Path: {text}"),
+        "status" => format!("Status: {text}"),
+        "from_us" => format!("Since: {}", write_time(number)),
+        "until_us" => format!("Until: {}", write_time(number)),
+        "earlier_unknown" => format!("Earlier unknown attempt: {yes_or_no}"),
+        _ => format!("{name}: {text}"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use latchkey_api::audit::{Action, AuditQuery};
-    use latchkey_api::keys::Cause;
     use latchkey_api::keys::list::SortBy;
 
     use super::*;
@@ -60,6 +124,13 @@ mod tests {
             gateway: Some("ä/b".into()),
             age_min_s: Some(60),
             attempt_min: Some(2),
+            namespace: Some("shop".into()),
+            method: Some(String::new()),
+            path: Some("/orders/{id}/pay".into()),
+            status: Some(500),
+            from_us: Some(1_798_675_199_000_001),
+            until_us: Some(1_798_675_199_999_999),
+            earlier_unknown: Some(false),
             sort: Some(SortBy::Age),
             reverse: Some(true),
             page: Some(3),
@@ -77,6 +148,17 @@ mod tests {
         for query in ["?stuck=maybe", "?age_min_s=-1", "?colour=red"] {
             assert_eq!(read::<KeyQuery>(query), KeyQuery::default());
         }
+    }
+
+    #[test]
+    fn each_filter_has_a_text_and_can_be_removed_alone() {
+        let query = read("?cause=no_response&age_min_s=90&method=&until_us=1000000&sort=age");
+        let filters = active(&query, time::utc);
+
+        let texts: Vec<_> = filters.iter().map(|filter| filter.text.as_str()).collect();
+        let until = "Until: 1970-01-01T00:00:01Z";
+        assert_eq!(texts, ["Cause: No response", "Older than: 1 min 30 s", "Method: none", until]);
+        assert_eq!(filters[2].without, KeyQuery { method: None, ..query });
     }
 
     #[test]

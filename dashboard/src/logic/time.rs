@@ -22,20 +22,56 @@ pub fn clock(at_s: u64) -> String {
     format!("{:02}:{:02}:{:02}", at_s / 3_600 % 24, at_s / 60 % 60, at_s % 60)
 }
 
+/// A day in the calendar. Months and days count from 1.
+struct Date {
+    year: u64,
+    month: u64,
+    day: u64,
+}
+
+impl Date {
+    /// Howard Hinnant's `civil_from_days`. Its years begin in March, so that a leap day comes last.
+    const fn of(at_s: u64) -> Self {
+        let days = at_s / 86_400 + 719_468;
+        let day_of_era = days % 146_097;
+        let year =
+            (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+        let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
+        let months_since_march = (5 * day_of_year + 2) / 153;
+
+        Self {
+            year: days / 146_097 * 400 + year + (months_since_march + 2) / 12,
+            month: (months_since_march + 2) % 12 + 1,
+            day: day_of_year - (153 * months_since_march + 2) / 5 + 1,
+        }
+    }
+}
+
 /// The day, of seconds since the Unix epoch: `Dec 30`.
 #[must_use]
 pub fn day(at_s: u64) -> String {
     const MONTHS: [&str; 12] =
-        ["Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Jan", "Feb"];
+        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-    // Howard Hinnant's `civil_from_days`. Its years begin in March, so that a leap day comes last.
-    let day_of_era = (at_s / 86_400 + 719_468) % 146_097;
-    let year = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * day_of_year + 2) / 153;
+    let Date { month, day, .. } = Date::of(at_s);
+    let name = usize::try_from(month - 1).ok().and_then(|index| MONTHS.get(index)).unwrap_or(&"");
+    format!("{name} {day}")
+}
 
-    let name = usize::try_from(month).ok().and_then(|month| MONTHS.get(month)).unwrap_or(&"");
-    format!("{name} {}", day_of_year - (153 * month + 2) / 5 + 1)
+/// The local time of day, after its day unless that is today: `15:23:07` or `Dec 30 15:23:07`.
+#[must_use]
+pub fn clock_with_day(at_us: u64, now_us: u64, to_local: fn(u64) -> u64) -> String {
+    let at_s = to_local(at_us / 1_000_000);
+    let is_today = at_s / 86_400 == to_local(now_us / 1_000_000) / 86_400;
+    if is_today { clock(at_s) } else { format!("{} {}", day(at_s), clock(at_s)) }
+}
+
+/// A time as commands read it: `2026-12-30T00:47:39Z`.
+#[must_use]
+pub fn utc(at_us: u64) -> String {
+    let at_s = at_us / 1_000_000;
+    let Date { year, month, day } = Date::of(at_s);
+    format!("{year}-{month:02}-{day:02}T{}Z", clock(at_s))
 }
 
 /// The name of the local zone at `at_s`: `UTC`, `UTC+1` or `UTC-3:30`.
@@ -131,6 +167,20 @@ mod tests {
     fn days_follow_the_calendar() {
         let days = [0, 1_709_251_199, 1_709_251_200, 1_798_675_199].map(day);
         assert_eq!(days, ["Jan 1", "Feb 29", "Mar 1", "Dec 30"]);
+    }
+
+    #[test]
+    fn commands_get_times_in_utc() {
+        let times = [0, 1_709_251_199 * S + 999_999, 1_798_761_599 * S].map(utc);
+        assert_eq!(times, ["1970-01-01T00:00:00Z", "2024-02-29T23:59:59Z", "2026-12-31T23:59:59Z"]);
+    }
+
+    #[test]
+    fn a_time_has_its_day_unless_that_is_today_in_the_local_zone() {
+        let at_us = 84_600 * S;
+        let an_hour_later_us = at_us + 3_600 * S;
+        assert_eq!(clock_with_day(at_us, an_hour_later_us, |at_s| at_s), "Jan 1 23:30:00");
+        assert_eq!(clock_with_day(at_us, an_hour_later_us, |at_s| at_s + 3_600), "00:30:00");
     }
 
     #[test]

@@ -9,8 +9,8 @@ use latchkey_api::observations::{ObservedAs, ObservedRequest};
 pub use latchkey_api::text::many;
 
 /// Why it matters that a stuck key expires.
-pub const AFTER_EXPIRY: &str = "After that, a retry runs as a new request, and the customer may \
-                                pay twice. Decide before then, or keep the key longer.";
+pub const AFTER_EXPIRY: &str = "After that, a retry runs as a new request, so the request may \
+                                run twice. Decide before then, or keep the key longer.";
 
 /// How good something is, which sets its colour. A text and an icon say the same, for people who
 /// cannot tell the colours apart.
@@ -244,6 +244,15 @@ pub fn title_badge((stuck, more): (u64, bool)) -> Option<String> {
     (stuck > 0).then(|| format!("({stuck}{more} stuck) "))
 }
 
+/// Splits `text` at its first pair of backticks: what comes before them, the code between them, and
+/// the rest. The server's texts mark code in this way, because the command line prints them too.
+#[must_use]
+pub fn split_at_code(text: &str) -> Option<(&str, &str, &str)> {
+    let (before, rest) = text.split_once('`')?;
+    let (code, after) = rest.split_once('`')?;
+    Some((before, code, after))
+}
+
 /// `1 key`, `2 keys`.
 #[must_use]
 pub fn keys(number: usize) -> String {
@@ -259,6 +268,12 @@ mod tests {
         assert_eq!(title_badge((0, false)), None);
         assert_eq!(title_badge((3, false)).as_deref(), Some("(3 stuck) "));
         assert_eq!(title_badge((1_000, true)).as_deref(), Some("(1000+ stuck) "));
+    }
+
+    #[test]
+    fn only_a_pair_of_backticks_marks_code() {
+        assert_eq!(split_at_code("Set `a` or `b`."), Some(("Set ", "a", " or `b`.")));
+        assert_eq!(split_at_code("The client o`brien"), None);
     }
 
     #[test]

@@ -114,7 +114,7 @@ async fn selected_keys_that_changed_meanwhile_are_skipped() {
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
         anna.sees("dialog[open] .preview li[data-identity]").await?;
         ensure!(anna.count("dialog[open] .preview li[data-identity]").await? == 3);
-        anna.submit("none is in the ledger", "Release 3 keys").await?;
+        anna.submit("none is in the ledger", "Release up to 3 keys").await?;
         let outcomes = anna.outcomes().await?;
         for (name, outcome) in
             [("bulk-one", "released"), ("bulk-two", "changed"), ("bulk-three", "released")]
@@ -122,7 +122,7 @@ async fn selected_keys_that_changed_meanwhile_are_skipped() {
             let identity = visit.identity(act, &anna.token, name).await?;
             ensure!(outcomes[&identity] == outcome, "{name}: {outcomes}");
         }
-        anna.close().await?;
+        anna.has_no_dialog().await?;
         anna.is_live().await?;
         let changed = visit.find(act, &anna.token, "acme", "bulk-two").await?;
         ensure!(changed["state"] == "held", "{changed}");

@@ -177,13 +177,13 @@ async fn the_stuck_keys_of_a_bad_night_are_released_by_client_and_cause() {
         anna.click_named(".selection-bar button", &format!("Select all {all} that match")).await?;
         anna.sees_named(".selection-bar p", &format!("{all} keys selected")).await?;
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
-        anna.submit("the provider has none of them", &format!("Release {all} keys")).await?;
+        anna.submit("the provider has none of them", &format!("Release up to {all} keys")).await?;
         // The server changes so many keys in the background. Each wait is for one of its parts.
-        let done = "document.querySelector('dialog[open] progress')?.value";
+        let done = "document.querySelector('#bulk-changes progress')?.value";
         for least in (200..=keys).step_by(200) {
-            anna.until("the dialog shows progress", &format!("{done} >= {least}")).await?;
+            anna.until("the list shows progress", &format!("{done} >= {least}")).await?;
         }
-        anna.sees_named("dialog[open] [role=status]", &format!("{all} released.")).await?;
+        anna.sees_named("#bulk-changes .settled", &format!("{all} released.")).await?;
         let stuck = visit.api(act, &anna.token, "/keys?stuck=true", None).await?;
         ensure!(stuck["total"] == json!(0), "{} keys are still stuck", stuck["total"]);
         act.does(format_args!("released {keys} keys in {:?}", started.elapsed()));

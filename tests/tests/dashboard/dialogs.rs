@@ -4,6 +4,7 @@ use anyhow::ensure;
 use latchkey_tests::bench::Filler;
 use latchkey_tests::client::Client;
 use latchkey_tests::scenario::{check_problem, check_status};
+use latchkey_tests::wait::until;
 use serde_json::json;
 
 use super::looks::is_readable;
@@ -52,9 +53,8 @@ async fn a_typed_reason_arrives_in_its_field_and_triggers_no_shortcut() {
             .as_object()
             .map_or(0, |all| all.values().filter(|outcome| **outcome == "released").count());
         ensure!(released == 2, "{outcomes}");
-        anna.press("Enter").await?;
         anna.has_no_dialog().await?;
-        anna.until("the focus is on the page", "document.activeElement !== document.body").await?;
+        anna.until("the focus is on the result", "document.activeElement.id === 'result'").await?;
 
         // The list's next update moves the last stuck key to the top.
         anna.sees(
@@ -64,7 +64,7 @@ async fn a_typed_reason_arrives_in_its_field_and_triggers_no_shortcut() {
         anna.type_keys("kkr").await?;
         anna.type_keys(REASON).await?;
         anna.press("Enter").await?;
-        anna.click("dialog[open] .outcome a").await?;
+        anna.click("#result .outcome a").await?;
         anna.sees(".timeline li").await?;
         anna.has_no_dialog().await?;
         Ok(())
@@ -163,11 +163,21 @@ async fn a_large_selection_is_changed_on_the_server_and_outlasts_its_page() {
         anna.click_named(".selection-bar button", "Select all 450 that match").await?;
         anna.sees_named(".selection-bar p", "450 keys selected").await?;
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
-        anna.submit("not in the ledger", "Release 450 keys").await?;
-        anna.sees("dialog[open] progress").await?;
-        is_readable(&anna, "dialog-started").await?;
-        anna.reload().await?;
+        anna.submit("not in the ledger", "Release up to 450 keys").await?;
+        anna.sees("#bulk-changes progress").await?;
+        anna.has_no_dialog().await?;
+        is_readable(&anna, "in-flight-started").await?;
         anna.follow("Settle from file").await?;
+        anna.sees_named(".settle > p", "None in the last 7 days.").await?;
+        anna.reload().await?;
+        until("the server has released all keys", async || {
+            let list = visit.api(act, &anna.token, "/settlements", None).await?;
+            Ok((list["settlements"][0]["state"] == "done").then_some(()))
+        })
+        .await?;
+        anna.follow("Open keys").await?;
+        anna.click("#earlier-changes summary").await?;
+        is_readable(&anna, "in-flight-earlier-changes").await?;
         anna.sees_named(".settlement .settled", "450 released.").await?;
         let saved =
             "fetch(document.querySelector('.settlement a[download]').href).then(it => it.text())";
@@ -176,11 +186,10 @@ async fn a_large_selection_is_changed_on_the_server_and_outlasts_its_page() {
             saved.contains(&format!("{:036},", 449)) && saved.matches(",released,").count() == 450
         );
 
-        anna.follow("Open keys").await?;
         anna.click("#keys thead input[type=checkbox]").await?;
         anna.click_named(".selection-bar button", "Resolve\u{2026}").await?;
         anna.sees("dialog[open] button.danger").await?;
-        ensure!(anna.text("dialog[open] .risky").await?.contains("may never have been paid"));
+        ensure!(anna.text("dialog[open] .risky").await?.contains("may never have run"));
         is_readable(&anna, "dialog-unpaid").await
     })
     .await;

@@ -62,7 +62,7 @@ async fn an_order_that_was_paid_with_another_key_is_only_released_with_a_tick() 
         anna.click("#keys a.key-link").await?;
         anna.sees("#doubts").await?;
         let fact = anna.text("#doubts [data-doubt=other_key_succeeded]").await?;
-        ensure!(fact.contains("order-1001 was paid with another key"), "{fact}");
+        ensure!(fact.contains("order-1001 has succeeded with another key"), "{fact}");
         is_readable(&anna, "key-doubt").await?;
         anna.click("#doubts a").await?;
         anna.sees_named(".state-line .badge", "Succeeded").await?;
@@ -81,7 +81,7 @@ async fn an_order_that_was_paid_with_another_key_is_only_released_with_a_tick() 
 
         anna.follow("Audit log").await?;
         anna.sees_named("#audit .badge", "despite a doubt").await?;
-        ensure!(anna.text("#audit .doubts").await?.contains("was paid with another key"));
+        ensure!(anna.text("#audit .doubts").await?.contains("has succeeded with another key"));
         is_readable(&anna, "audit-doubt").await
     })
     .await;
@@ -188,11 +188,11 @@ async fn a_selection_leaves_the_keys_in_doubt_and_lists_them_first() {
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
         anna.sees("dialog[open] .preview").await?;
         ensure!(anna.count(TICK_BOX).await? == 0);
-        anna.submit("none is in the ledger", "Release 3 keys").await?;
-        anna.sees_named("dialog[open] [role=status]", "2 released, 1 skipped: in doubt.").await?;
-        let first = anna.text("dialog[open] .outcome").await?;
-        ensure!(first.contains("order-1002 was paid with another key"), "{first}");
-        is_readable(&anna, "dialog-doubt-results").await?;
+        anna.submit("none is in the ledger", "Release up to 3 keys").await?;
+        anna.sees_named("#result [role=status]", "2 released, 1 skipped: in doubt.").await?;
+        let first = anna.text("#result .outcome").await?;
+        ensure!(first.contains("order-1002 has succeeded with another key"), "{first}");
+        is_readable(&anna, "in-flight-doubt-results").await?;
         is_still_held(act, "order-1002").await
     })
     .await;

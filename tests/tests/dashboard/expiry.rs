@@ -42,8 +42,8 @@ async fn the_list_and_the_keys_page_warn_until_a_key_is_kept_longer() {
         anna.sees_named("#expiry .notice-title", "2 keys on this page expire soon").await?;
         anna.click("#expiry button").await?;
         anna.submit("waiting for the provider", "Keep 2 keys longer").await?;
-        anna.sees_named("dialog[open] [role=status]", "2 kept longer.").await?;
-        anna.close().await?;
+        anna.sees_named("#result [role=status]", "2 kept longer.").await?;
+        anna.has_no_dialog().await?;
         anna.until("no key expires soon", "!document.querySelector('#expiry, .expires')").await?;
         ensure!(anna.count("#keys tr[data-state=held]").await? == 4, "a key was decided");
 

@@ -1,4 +1,4 @@
-//! A key's page answers "Was it paid?", and then offers the safe action.
+//! A key's page answers "Did it go through?", and then offers the safe action.
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Client;
@@ -69,13 +69,20 @@ async fn stuck_keys_in_doubt_fit_a_phone_say_how_long_to_wait_and_are_exported()
         anna.click_named(".selection-bar button", "Select all 2 that match").await?;
         anna.sees_named(".selection-bar p", "2 keys selected").await?;
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
-        anna.sees("#still-working").await?;
-        anna.submit("not at the bank", "Release 2 keys").await?;
+        anna.sees_text("#still-working", "2 of 2 keys must still wait").await?;
+        anna.type_keys("not at the bank").await?;
+        anna.sees_named("dialog[open] button[type=submit]:disabled", "Release").await?;
+        anna.press("Escape").await?;
+        anna.has_no_dialog().await?;
+
+        // The same doubt speaks against recording a failure.
+        anna.click_named(".selection-bar button", "Resolve\u{2026}").await?;
+        anna.fill("dialog[open] input[name=status]", "422").await?;
+        anna.submit("not at the bank", "Resolve up to 2 keys").await?;
         anna.outcomes().await?;
-        let line = anna.text("dialog[open] .outcome").await?;
+        let line = anna.text("#result .outcome").await?;
         ensure!(line.contains("2 keys") && line.contains("more minutes"), "{line}");
-        ensure!(anna.count("dialog[open] .outcome").await? == 1);
-        anna.close().await?;
+        ensure!(anna.count("#result .outcome").await? == 1);
 
         // Berlin in winter.
         anna.evaluate("Date.prototype.getTimezoneOffset = () => -60; true").await?;

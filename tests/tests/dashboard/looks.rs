@@ -54,10 +54,14 @@ const SMALL: &str = "[...document.querySelectorAll('figure.chart svg text')].fil
 
 const FLAGS: [&str; 2] = ["--admin-environment", "staging"];
 
-const PAGES: [(&str, &str); 15] = [
+const PAGES: [(&str, &str); 16] = [
     ("overview", "/"),
     ("in-flight", "/in-flight"),
     ("in-flight-no-match", "/in-flight?rule=none"),
+    (
+        "in-flight-filtered",
+        "/in-flight?method=POST&status=500&from_us=1700000000000000&age_min_s=0",
+    ),
     ("duplicates", "/duplicates"),
     ("conflicts", "/conflicts"),
     ("traffic", "/traffic"),
@@ -212,6 +216,13 @@ async fn dialogs(
     seat.sees("dialog[open] .preview").await?;
     looker.look("dialog-bulk").await?;
     seat.submit("not in the ledger", &button(seat).await?).await?;
+    seat.outcomes().await?;
+    seat.has_no_dialog().await?;
+    looker.look("in-flight-result").await?;
+
+    visit.hold(act, Client::Acme, "payments", "held-four").await?;
+    seat.opens(act, visit, "held-four", "release").await?;
+    seat.submit("not in the ledger", "Release").await?;
     seat.outcomes().await?;
     looker.look("dialog-outcomes").await?;
     seat.close().await

@@ -9,6 +9,7 @@ mod doubts;
 mod events;
 mod expiry;
 mod headlines;
+mod incidents;
 mod load;
 mod looks;
 mod night;

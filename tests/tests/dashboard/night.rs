@@ -119,6 +119,16 @@ async fn an_outage_is_one_card_with_the_numbers_of_the_services_log() {
             anna.count(".outage").await? == 1 && anna.text(".outage").await?.contains("still wait")
         );
         is_readable(&anna, "outages-one").await?;
+        let period = format!(
+            "from_us={}&until_us={}",
+            list["outages"][0]["keys_from_us"], list["outages"][0]["keys_until_us"]
+        );
+        anna.sees(&format!(".outage .buttons a[href$='?rule=orders&{period}']")).await?;
+        anna.sees(&format!(".outage th a[href$='&client=acme&{period}']")).await?;
+        anna.goto(&visit.url).await?;
+        anna.sees(&format!(".past-outages a[href$='?rule=orders&{period}']")).await?;
+        is_readable(&anna, "overview-outage").await?;
+        anna.click(".past-outages a").await?;
         anna.click_named(".outage button", "Raise budget of orders\u{2026}").await?;
         anna.sees("dialog[open] input[list=raise-reasons]").await?;
         anna.write("The service has recovered").await?;

@@ -11,7 +11,7 @@ use latchkey_tests::wait::until;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::stand::{Seat, prove_with};
+use super::stand::{Seat, prove_with, route_by_header};
 use super::traffic::fill_day;
 
 const WIDTH: u32 = 1_280;
@@ -28,16 +28,16 @@ const RUNS: &str = "on-approval";
 const STUCK: &str = "pay-48213-7f3a9c";
 
 const KEYS: [(&str, Client, &str, &str); 10] = [
-    (STUCK, Acme, "/payments?status=500", FAILS),
+    (STUCK, Acme, "/payments/48213/capture?status=500", FAILS),
+    ("invoice-20927-61bd", Globex, "/payments/48216/capture?status=500", FAILS),
+    ("pay-48220-d904e1", Acme, "/payments/48220/capture?status=500", FAILS),
+    ("pay-48224-15c7b2", Acme, "/payments/48224/capture?status=500", FAILS),
     ("invoice-20931-c41e", Globex, "/payments", HANGS_UP),
     ("refund-47790-b82d05", Acme, "/refunds?status=500", FAILS),
     ("cart-88412-5d0b", Globex, "/orders?status=503", FAILS),
     ("pay-48251-e19b44", Acme, "/payments", RUNS),
-    ("invoice-20958-9a67", Globex, "/payments", RUNS),
     ("order-48254-03cf7e", Acme, "/orders", RUNS),
-    ("refund-48066-6ae1d8", Acme, "/refunds", RUNS),
-    ("cart-88437-f2c8", Globex, "/orders", RUNS),
-    ("pay-48253-2b70af", Acme, "/payments", RUNS),
+    ("refund-47802-6ae1d8", Acme, "/refunds?status=500", FAILS),
 ];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -59,6 +59,7 @@ async fn the_docs_show_a_day_of_traffic() {
 
         seat.reload().await?;
         seat.lists(KEYS.len()).await?;
+        seat.sees_text("#stuck-groups", "POST /payments/{id}/capture, 500").await?;
         take(&seat, "in-flight").await?;
 
         let identity = visit.identity(act, &seat.token, STUCK).await?;
@@ -82,14 +83,7 @@ fn shop(setup: &mut Setup) -> anyhow::Result<()> {
         rule["execute"] = json!({ "cluster": "latchkey_execute", "timeout_ms": 300_000 });
     }
     for behaviour in [FAILS, HANGS_UP, RUNS] {
-        let header = json!({ "name": "x-behaviour", "string_match": { "exact": behaviour } });
-        let path = format!("/payments/{behaviour}");
-        let rewrite = json!({ "pattern": { "regex": "^/.*" }, "substitution": path });
-        let route = json!({
-            "match": { "prefix": "/", "headers": [header] },
-            "route": { "cluster": "payments", "timeout": "0s", "regex_rewrite": rewrite },
-        });
-        setup.inner.insert_before("- match:", &format!("- {route}"))?;
+        route_by_header(setup, behaviour)?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use latchkey_tests::scenario::{check_problem, check_status, pay, pay_without_key
 use latchkey_tests::stage::{Options, Setup, StoreKind};
 
 use super::looks::is_readable;
-use super::stand::prove_with;
+use super::stand::{held_once, prove, prove_with};
 
 const MISSING: &str = "idempotency-key-missing";
 
@@ -99,6 +99,57 @@ async fn a_rules_row_has_what_clients_got_and_leads_to_the_clients_and_the_reaso
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_outcome_has_the_word_of_its_key_and_each_figure_has_a_period() {
+    // A budget needs a minute to recover, so the test writes that longest value into each tile.
+    const TILES_HOLD_LONGEST_VALUE: &str =
+        "[...document.querySelectorAll('.figure')].every(tile => {
+        const value = tile.querySelector('.figure-value'), shown = [...value.childNodes];
+        value.replaceChildren('Recovered');
+        const fits = tile.scrollWidth <= tile.clientWidth;
+        value.replaceChildren(...shown);
+        return fits })";
+
+    prove(&[], async |act, visit| {
+        check_status(&act.send(&pay("/payments/answer?status=400", "invalid")).await?, 400)?;
+        for status in [500, 409, 409] {
+            check_status(&act.send(&held_once("payments", "stuck")).await?, status)?;
+        }
+        let placeholder = pay_without_key("/orders", "placeholder").key("undefined");
+        check_status(&act.send(&placeholder).await?, 400)?;
+
+        let anna = visit.sign_in(act, "viewer", "/").await?;
+        for (word, requests) in
+            [("Duplicates stopped", "2"), ("Declined", "1"), ("Unknown", "1"), ("Not done", "0")]
+        {
+            anna.sees_named(&format!("#rules tr:last-child [data-label='{word}']"), requests)
+                .await?;
+        }
+
+        anna.sees_text("[data-figure=in_flight]", "Now: 0 running, 1 stuck").await?;
+        anna.sees_text("[data-figure=conflict_rate]", "Last 15 min: 0 of 5 requests").await?;
+        anna.click_named(".ranges a", "24 h").await?;
+        anna.sees_text("[data-figure=budgets]", "Last 24 h:").await?;
+        for width in [390, 500, 710, 900] {
+            anna.size(width, 844).await?;
+            ensure!(anna.evaluate(TILES_HOLD_LONGEST_VALUE).await? == true, "at {width} px");
+        }
+
+        anna.goto(&format!("{}/conflicts", visit.url)).await?;
+        anna.sees_named(".causes dd code", "undefined").await?;
+        ensure!(!anna.text(".causes").await?.contains('`'));
+
+        let again = held_once("orders", "runs-again");
+        let first = act.send(&again).await?;
+        check_status(&act.retry(&again, &first).await?, 201)?;
+        anna.goto(&format!("{}/budgets", visit.url)).await?;
+        anna.sees_named("h2", "Retries in the last minute").await?;
+        anna.sees_named("#budgets [data-label=Allowed]", "1").await?;
+        is_readable(&anna, "budgets-allowed").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_keys_page_names_what_the_service_got_and_a_session_says_when_it_frees_itself() {
     let change = |setup: &mut Setup| {
         setup.rule("payments")["key"]["upstream"] = "client".into();
@@ -114,8 +165,8 @@ async fn a_keys_page_names_what_the_service_got_and_a_session_says_when_it_frees
         .await?;
         let anna = visit.sign_in(act, "operator", "/").await?;
         anna.goto(&format!("{}/in-flight#find=my-own-key", visit.url)).await?;
-        anna.sees(".links").await?;
-        let sent = anna.text(".links").await?;
+        anna.sees_named("#lookup > div:last-child dt", "Key that your service got").await?;
+        let sent = anna.text("#lookup > div:last-child dd").await?;
         ensure!(
             sent.starts_with("Idempotency-Key")
                 && sent.contains("my-own-key")
@@ -126,7 +177,7 @@ async fn a_keys_page_names_what_the_service_got_and_a_session_says_when_it_frees
         anna.click(".key-link").await?;
         anna.sees_named(".state-line .badge", "Unknown").await?;
         ensure!(anna.text("#frees-itself").await?.starts_with("Frees itself in "));
-        ensure!(anna.text(".links").await?.starts_with("Request ID"));
+        ensure!(anna.text("#lookup > div:last-child").await?.starts_with("Request ID"));
         is_readable(&anna, "key-session").await
     })
     .await;
@@ -142,8 +193,9 @@ async fn a_budget_that_has_earned_no_retry_is_not_nearly_used_up() {
     prove_with(Options::on(StoreKind::Redis), no_minimum, async |act, visit| {
         check_status(&act.send(&pay("/orders", "the-first")).await?, 201)?;
         let anna = visit.sign_in(act, "viewer", "/budgets").await?;
-        anna.sees_text(".meter-line", "No retries earned yet").await?;
-        anna.sees_named(".meter-line .badge", "OK").await
+        anna.sees_named("#budgets .badge", "OK").await?;
+        ensure!(anna.count("#budgets .badge:not(.good)").await? == 0);
+        Ok(())
     })
     .await;
 }

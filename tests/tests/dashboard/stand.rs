@@ -73,6 +73,19 @@ pub(super) fn with_labels(setup: &mut Setup) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Lets a request to any path choose this `behaviour` of the service with the header `x-behaviour`.
+pub(super) fn route_by_header(setup: &mut Setup, behaviour: &str) -> anyhow::Result<()> {
+    let header = json!({ "name": "x-behaviour", "string_match": { "exact": behaviour } });
+    let path = format!("/payments/{behaviour}");
+    let rewrite = json!({ "pattern": { "regex": "^/.*" }, "substitution": path });
+    let route = json!({
+        "match": { "prefix": "/", "headers": [header] },
+        "route": { "cluster": "payments", "timeout": "0s", "regex_rewrite": rewrite },
+    });
+    setup.inner.insert_before("- match:", &format!("- {route}"))?;
+    Ok(())
+}
+
 /// A number below a million, as pages show it.
 pub(super) fn shown(number: usize) -> String {
     match number / 1_000 {
@@ -330,10 +343,10 @@ impl Seat {
         self.click_named("dialog[open] button", name).await
     }
 
-    /// The outcomes in the dialog, by identity.
+    /// The outcomes in the dialog or above the list, by identity.
     pub(super) async fn outcomes(&self) -> anyhow::Result<Value> {
-        self.sees("dialog[open] .outcome").await?;
-        let all = "[...document.querySelectorAll('dialog[open] .outcome a[data-identity]')]\
+        self.sees(".outcome").await?;
+        let all = "[...document.querySelectorAll('.outcome a[data-identity]')]\
                    .map(it => [it.dataset.identity, it.closest('.outcome').dataset.outcome])";
         self.evaluate(&format!("Object.fromEntries({all})")).await
     }

@@ -3,6 +3,8 @@
 use latchkey_api::results::{RequestResult, label, remedy};
 use leptos::prelude::*;
 
+use crate::app::widgets::text::with_code;
+
 /// Why a request arrives while its key is still running: each usual cause, and its remedy.
 const CONFLICT: [(&str, &str); 3] = [
     (
@@ -61,7 +63,7 @@ pub(super) fn card(codes: &[String]) -> Option<AnyView> {
         view! {
             <div id=anchor(code)>
                 <dt title=code.clone()>{label(code)}</dt>
-                <dd>{remedy(code)}{usual_causes(code)}</dd>
+                <dd>{with_code(remedy(code))}{usual_causes(code)}</dd>
             </div>
         }
     });

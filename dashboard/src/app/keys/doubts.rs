@@ -12,7 +12,7 @@ use crate::logic::route::Route;
 use crate::logic::time;
 
 const STILL_WORKING: &str =
-    "The service may still be working, even if its records show nothing yet.";
+    "Your service may still be working, even if its records show nothing yet.";
 
 /// The link to the other key that `doubt` is about, if there is one.
 pub(crate) fn other_key_link(doubt: &Doubt) -> Option<AnyView> {

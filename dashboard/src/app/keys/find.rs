@@ -74,7 +74,7 @@ fn SearchForm(
         <form on:submit=on_submit>
             <label class="field wide">
                 <span>
-                    "An order's number, a key, a client's name, or the ID of a request or an event"
+                    "A label, a key, a client's name, or the ID of a request or an event"
                 </span>
                 <input
                     type="text"
@@ -162,8 +162,9 @@ fn results(found: &FoundKeys, text: &str) -> AnyView {
         view! { <p id="found-client"><a href=client_reports::address(client)>{text}</a></p> }
     });
     if keys.is_empty() && report.is_none() {
-        let detail = more
-            .unwrap_or("Completed keys need a whole name. Order numbers need a rule with a label.");
+        let detail = more.unwrap_or(
+            "Completed keys need a whole name. Your own references need a rule with a label.",
+        );
         return view! {
             <div role="status"><Empty icon=icons::SEARCH title="No keys found" detail /></div>
         }

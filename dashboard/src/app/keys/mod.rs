@@ -4,5 +4,6 @@ pub(crate) mod actions;
 mod ask_again;
 pub(crate) mod doubts;
 pub(crate) mod find;
+mod groups;
 pub(crate) mod list;
 pub(crate) mod page;

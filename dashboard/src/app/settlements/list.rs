@@ -5,6 +5,7 @@ use latchkey_api::PREFIX;
 use latchkey_api::settlements::{Settlement, SettlementList, SettlementState};
 use leptos::prelude::*;
 
+use crate::app::App;
 use crate::app::browser::poll::{Poll, on_change};
 use crate::app::browser::{dom, fetch};
 use crate::app::widgets::badges::Badge;
@@ -17,37 +18,51 @@ use crate::logic::failure::Failure;
 use crate::logic::live_updates::Pause;
 use crate::logic::settlements::{derived_file_name, tone};
 
-/// A card for each settlement. It reloads them every second while one is running.
+/// The settlements from files. The list of keys has those from selections.
 #[component]
 pub(super) fn Settlements(
     confirming: Confirming,
     poll: Poll,
     data: Data<SettlementList>,
 ) -> impl IntoView {
-    let app = confirming.app;
-    on_change(move || app.second.get(), move || refresh_if_running(poll, data));
+    follow_progress(confirming.app, poll, data);
 
+    let ids = Memo::new(move |_| {
+        let from_files = all(data).into_iter().filter(|settlement| !settlement.is_selection);
+        from_files.map(|settlement| settlement.id).collect::<Vec<_>>()
+    });
+
+    view! {
+        <div class="settle">
+            <h2 id="settlements" tabindex="-1">"Settlements"</h2>
+            <SettlementCards confirming poll data ids />
+            <p class="faint" hidden=move || !ids.with(Vec::is_empty)>"None in the last 7 days."</p>
+        </div>
+    }
+}
+
+/// A card for each settlement with one of these `ids`.
+#[component]
+pub(crate) fn SettlementCards(
+    confirming: Confirming,
+    poll: Poll,
+    data: Data<SettlementList>,
+    ids: Memo<Vec<String>>,
+) -> impl IntoView {
     // Cards are drawn once, so that their buttons keep the focus.
-    let ids = Memo::new(move |_| Vec::from_iter(all(data).into_iter().map(|each| each.id)));
     let card = move |id: String| {
         let initial = untrack(|| find(data, &id))?;
         let fallback = initial.clone();
         let current = Memo::new(move |_| find(data, &id).unwrap_or_else(|| fallback.clone()));
         Some(view! { <SettlementCard confirming poll initial current /> })
     };
-    let cards = move || {
-        let cards: Vec<_> = ids.get().into_iter().filter_map(card).collect();
-        let none =
-            cards.is_empty().then(|| view! { <p class="faint">"None in the last 7 days."</p> });
-        view! { {cards}{none} }
-    };
 
-    view! {
-        <div class="settle">
-            <h2 id="settlements" tabindex="-1">"Settlements and selections"</h2>
-            {live(cards)}
-        </div>
-    }
+    live(move || ids.get().into_iter().filter_map(card).collect_view())
+}
+
+/// Reloads the settlements every second while one is running.
+pub(crate) fn follow_progress(app: App, poll: Poll, data: Data<SettlementList>) {
+    on_change(move || app.second.get(), move || refresh_if_running(poll, data));
 }
 
 /// Polls for the progress of a running settlement, which the server's event stream does not report.

@@ -26,6 +26,7 @@ use choices::MeaningStep;
 use confirm::ConfirmStep;
 use draft::{Draft, Problem};
 use list::Settlements;
+pub(crate) use list::{SettlementCards, follow_progress};
 
 /// The page.
 #[component]

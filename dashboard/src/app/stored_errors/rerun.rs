@@ -15,6 +15,7 @@ use crate::app::widgets::live::live;
 use crate::app::widgets::notices::{ChangeFailureAlert, FailureAlert};
 use crate::app::widgets::times::date_and_time;
 use crate::logic::failure::Failure;
+use crate::logic::filters::given;
 
 /// The dialog, and the error that it is about.
 #[derive(Clone, Copy)]
@@ -36,6 +37,9 @@ struct Form {
     /// Times in the browser's zone, as their fields have them.
     from: RwSignal<String>,
     until: RwSignal<String>,
+    method: RwSignal<String>,
+    path: RwSignal<String>,
+    client: RwSignal<String>,
     location: RwSignal<String>,
     reason: RwSignal<String>,
     /// The change that the preview has shown, if it has found keys.
@@ -137,6 +141,9 @@ fn RerunForm(rerunning: Rerunning, poll: Poll) -> impl IntoView {
             <div class="filters">
                 <SelectionField form label="Stored from" kind="datetime-local" value=form.from />
                 <SelectionField form label="Until" kind="datetime-local" value=form.until />
+                <SelectionField form label="Method" kind="text" value=form.method />
+                <SelectionField form label="Path, with {id} for ids" kind="text" value=form.path />
+                <SelectionField form label="Client" kind="text" value=form.client />
                 {location}
             </div>
             <div role="status">{live(sentences)}</div>
@@ -179,6 +186,11 @@ fn title(errors: &StoredErrors) -> String {
     format!("Run again: status {} of {}", errors.status, errors.rule)
 }
 
+/// The text in a field. `None` if the field is empty.
+fn text(field: RwSignal<String>) -> Option<String> {
+    given(field.get_untracked().trim().to_owned())
+}
+
 /// The start of the minute in a field, in µs. `None` if the field is empty.
 fn minute_us(field: RwSignal<String>) -> Option<u64> {
     dom::parse_time(&field.get_untracked())
@@ -191,6 +203,9 @@ impl Form {
             poll,
             from: RwSignal::default(),
             until: RwSignal::default(),
+            method: RwSignal::default(),
+            path: RwSignal::default(),
+            client: RwSignal::default(),
             location: RwSignal::default(),
             reason: RwSignal::default(),
             change: RwSignal::new(None),
@@ -233,9 +248,11 @@ impl Form {
     /// Which stored errors the fields select. "Until" includes its whole minute.
     fn selection(self) -> StoredErrors {
         const MINUTE_US: u64 = 60_000_000;
-        let location = self.location.get_untracked().trim().to_owned();
         StoredErrors {
-            location: Some(location).filter(|location| !location.is_empty()),
+            method: text(self.method),
+            path: text(self.path),
+            client: text(self.client),
+            location: text(self.location),
             from_us: minute_us(self.from),
             until_us: minute_us(self.until).map(|start_us| start_us.saturating_add(MINUTE_US - 1)),
             after: self.next.get_value(),

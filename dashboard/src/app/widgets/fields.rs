@@ -88,8 +88,8 @@ fn option(Choice { value, text }: Choice, selected: TextProp) -> AnyView {
 
 /// Common reasons to change a key.
 pub(crate) const REASONS: [&str; 4] = [
-    "The provider has no record of this request",
-    "The provider has completed this request",
+    "The service has no record of this request",
+    "The service has completed this request",
     "The gateway is gone",
     "Requested by the client, ticket ",
 ];

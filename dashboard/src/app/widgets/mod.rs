@@ -17,4 +17,5 @@ pub(crate) mod notices;
 pub(crate) mod page;
 pub(crate) mod status;
 pub(crate) mod table;
+pub(crate) mod text;
 pub(crate) mod times;

@@ -4,6 +4,7 @@ use leptos::prelude::*;
 
 use super::icons;
 use super::icons::Icon;
+use super::text::with_code;
 use crate::logic::failure::Failure;
 use crate::logic::words::Tone;
 
@@ -25,7 +26,7 @@ pub(crate) fn Notice(
             <Icon paths=icons::of_tone(tone) />
             <div>
                 <p class="notice-title">{title}</p>
-                <p>{detail}</p>
+                <p>{with_code(&detail)}</p>
                 {children.map(|children| children())}
             </div>
         </div>
@@ -79,7 +80,7 @@ pub(crate) fn Empty(
         <div class="empty">
             <Icon paths=icon />
             <p class="empty-title">{title}</p>
-            <p>{detail}</p>
+            <p>{with_code(detail)}</p>
             {children.map(|children| children())}
         </div>
     }

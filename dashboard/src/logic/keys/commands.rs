@@ -1,12 +1,12 @@
 //! Builds `latchkey` and curl commands for operators to copy. They list, show or change keys as the
 //! page does.
 
-use latchkey_api::PREFIX;
 use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::operations::SeenKey;
+use latchkey_api::{Named as _, PREFIX};
 
-use crate::logic::filters;
+use crate::logic::{filters, time};
 
 pub use latchkey_api::text::quoted;
 
@@ -39,23 +39,33 @@ pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -
 /// Lists keys as they are listed here, with `latchkey`.
 #[must_use]
 pub fn cli_list(root: &str, query: &KeyQuery) -> String {
-    // Write the query as for a URL and read it back, to get each filter's name and value.
-    let filters: Vec<(String, String)> = filters::read(&filters::write(query));
-    let options: String = filters.iter().map(|(name, value)| cli_option(name, value)).collect();
-    format!("latchkey keys list{options} --server {}", quoted(root))
-}
-
-/// The option for one filter, after a space. Empty if the command has no such option.
-fn cli_option(name: &str, value: &str) -> String {
-    match (name, value) {
-        ("stuck" | "asking" | "reverse", "true") => format!(" --{name}"),
-        ("needs_approval", "true") => " --needs-approval".to_owned(),
-        ("stuck" | "asking" | "reverse" | "needs_approval" | "attempt_min" | "in_flight", _) => {
-            String::new()
+    let mut line = "latchkey keys list".to_owned();
+    let switches = [
+        ("stuck", query.stuck),
+        ("needs-approval", query.needs_approval),
+        ("asking", query.asking),
+        ("reverse", query.reverse),
+    ];
+    for (name, value) in switches {
+        if value == Some(true) {
+            line += &format!(" --{name}");
         }
-        ("age_min_s", age) => format!(" --older-than {age}s"),
-        (name, value) => format!(" --{name} {}", quoted(value)),
     }
+
+    line += &query.filter_flags(time::utc);
+
+    let order = [
+        ("sort", query.sort.map(|sort| sort.name().to_owned())),
+        ("page", query.page.map(|page| page.to_string())),
+        ("limit", query.limit.map(|limit| limit.to_string())),
+    ];
+    for (name, value) in order {
+        if let Some(value) = value {
+            line += &format!(" --{name} {value}");
+        }
+    }
+
+    format!("{line} --server {}", quoted(root))
 }
 
 /// The same with curl.
@@ -98,6 +108,19 @@ mod tests {
         assert_eq!(
             cli_list("http://127.0.0.1", &query),
             "latchkey keys list --asking --server http://127.0.0.1"
+        );
+    }
+
+    #[test]
+    fn the_command_for_a_group_has_its_endpoint_and_its_period() {
+        let query = filters::read("?path=/a/{id}&status=500&from_us=1500000&sort=age&limit=5");
+        assert_eq!(
+            cli_list("http://127.0.0.1", &query),
+            format!(
+                "latchkey keys list --path '/a/{{id}}' --status 500 --since {} --sort age --limit 5 \
+                 --server http://127.0.0.1",
+                quoted("1970-01-01T00:00:01Z")
+            )
         );
     }
 

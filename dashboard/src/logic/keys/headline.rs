@@ -1,5 +1,5 @@
-//! What pages say about a key: the word that answers "Was it paid?" (its headline), then the cause
-//! or the next step.
+//! What pages say about a key: the word that answers "Did it go through?" (its headline), then the
+//! cause or the next step.
 
 use latchkey_api::Open;
 use latchkey_api::keys::orders::OrderTry;

@@ -3,6 +3,7 @@
 pub mod commands;
 pub mod doubts;
 pub mod export;
+pub mod groups;
 pub mod headline;
 pub mod questions;
 pub mod remedies;

@@ -1,5 +1,5 @@
-//! The last view of the dialog that changes keys: what happened to each key, and which keys were
-//! skipped because of a doubt (the server's warning that the change may be unsafe).
+//! The results of a change: what happened to each key, and which keys were skipped because of a
+//! doubt (the server's warning that the change may be unsafe).
 
 use latchkey_api::keys::operations::Operated;
 use leptos::prelude::*;
@@ -16,11 +16,59 @@ use crate::logic::keys::results::{doubt_ends_at_us, groups};
 use crate::logic::route::Route;
 use crate::logic::{time, words};
 
+/// The results above the list of keys, until you dismiss them or begin another change.
+#[component]
+pub(crate) fn ResultCard(app: App) -> impl IntoView {
+    let acting = app.acting;
+    let dismiss = move |_| {
+        acting.forget_results();
+        dom::focus_page();
+    };
+
+    live(move || {
+        if acting.results.with(Vec::is_empty) {
+            return None;
+        }
+
+        // The dialog has closed, perhaps far down the list. The focus scrolls the card into view.
+        request_animation_frame(|| dom::focus("result"));
+        Some(view! {
+            <section class="card" id="result" tabindex="-1" aria-labelledby="result-title">
+                <h2 id="result-title">"Result"</h2>
+                <Results app><button type="button" on:click=dismiss>"Dismiss"</button></Results>
+            </section>
+        })
+    })
+}
+
+/// The results in the dialog.
+#[component]
+pub(super) fn DialogResults(app: App) -> impl IntoView {
+    // The button that had the focus is gone.
+    Effect::new(|_| dom::focus("dialog-close"));
+
+    view! {
+        <Results app>
+            <button
+                type="button"
+                class="primary"
+                id="dialog-close"
+                on:click=move |_| app.acting.open.set(false)
+            >
+                "Close"
+            </button>
+        </Results>
+    }
+}
+
 /// The results, with one line for those that are equal.
 #[component]
-pub(super) fn Results(app: App) -> impl IntoView {
-    let acting = app.acting;
-    let results = &acting.results.get_untracked();
+fn Results(
+    app: App,
+    /// The last button.
+    children: Children,
+) -> impl IntoView {
+    let results = &app.acting.results.get_untracked();
 
     let advice = results.iter().any(needs_operator).then(|| view! {
         <p>
@@ -38,26 +86,13 @@ pub(super) fn Results(app: App) -> impl IntoView {
         }
     });
 
-    // The button that had the focus is gone.
-    Effect::new(|_| dom::focus("dialog-close"));
-
     view! {
         {(!is_single).then(|| view! { <p role="status">{words::sentence(results)}</p> })}
         {advice}
         <div role=is_single.then_some("status")>
             <ul class="preview" tabindex="0" aria-label="Results">{rows}</ul>
         </div>
-        <div class="buttons">
-            {file}
-            <button
-                type="button"
-                class="primary"
-                id="dialog-close"
-                on:click=move |_| acting.open.set(false)
-            >
-                "Close"
-            </button>
-        </div>
+        <div class="buttons">{file}{children()}</div>
     }
 }
 
@@ -97,8 +132,8 @@ fn explanation(app: App, first: &Operated, group: &[&Operated]) -> AnyView {
         let wait = move || time::wait(at_us, app.store_now());
         return view! {
             <p>
-                "The service may still be working. "{live(wait)}
-                " Then check your provider, and try again."
+                "Your service may still be working. "{live(wait)}
+                " Then check its records, and try again."
             </p>
         }
         .into_any();

@@ -10,7 +10,7 @@ use latchkey_api::keys::operations::Proposal;
 use leptos::prelude::*;
 
 use super::overrides::OverrideFields;
-use super::preview::ForceCheckbox;
+use super::preview::{ForceCheckbox, LeftOut, SelectedGroups};
 use super::supplied::ResultFields;
 use super::{keep, preview, send};
 use crate::app::App;
@@ -19,7 +19,6 @@ use crate::app::widgets::fields::ReasonField;
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::ChangeFailureAlert;
 use crate::logic::actions::{Task, may_run_twice};
-use crate::logic::words;
 
 /// The form for the keys that the dialog was opened for.
 #[component]
@@ -33,7 +32,7 @@ pub(super) fn ActionForm(
 
     let (fields, suggestions) = match task {
         Task::Decide(action) => (decision_fields(app, action, &keys), &fields::REASONS[..]),
-        Task::Keep => (keep::fields(&keys, acting.days), &["Waiting for the provider"][..]),
+        Task::Keep => (keep::fields(&keys, acting.days), &["Still checking"][..]),
     };
     let running = preview::running(&keys);
     let force = match task {
@@ -48,13 +47,19 @@ pub(super) fn ActionForm(
         let has_doubts = acting.overrides.with(|all| !all.against(acting.status()).is_empty());
         if is_risky || has_doubts { "danger" } else { "primary" }
     };
-    let button_text = move || match keys.len() {
-        _ if acting.busy.get() => "Working\u{2026}".to_owned(),
-        1 => task.phrase(None),
-        count => task.phrase(Some(&words::keys(count))),
+    let is_selection = acting.is_selection();
+    let to_send = Memo::new(move |_| acting.keys_to_send().len());
+    let button_text = move || {
+        if acting.busy.get() {
+            "Working\u{2026}".to_owned()
+        } else if is_selection {
+            task.selection_button(to_send.get())
+        } else {
+            task.phrase(None)
+        }
     };
 
-    let is_disabled = move || acting.busy.get() || !acting.is_complete();
+    let is_disabled = move || acting.busy.get() || to_send.get() == 0 || !acting.is_complete();
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         if !untrack(is_disabled) {
@@ -67,7 +72,9 @@ pub(super) fn ActionForm(
 
     view! {
         <form on:submit=on_submit>
+            {is_selection.then(|| view! { <SelectedGroups app /> })}
             {fields}
+            <LeftOut app to_send />
             <ReasonField reason=acting.reason list_id="reasons" suggestions />
             {force}
             {live(alert)}
@@ -87,7 +94,7 @@ pub(super) fn ActionForm(
     }
 }
 
-/// Whether `task` may record an unpaid request as paid, or let a request run twice.
+/// Whether `task` may record a success for a request that never ran, or let a request run twice.
 fn is_risky(task: Task, keys: &[KeySummary]) -> bool {
     let Task::Decide(action) = task else { return false };
 

@@ -4,6 +4,9 @@
 //! It shows what will happen to each key, and sends the version (fence and revision) that was on
 //! the screen: the server skips keys that have changed since. Nothing happens without a reason, or
 //! against a doubt (a safety warning) that you have not ticked.
+//!
+//! On a key's page, the dialog then shows the result. Over the list of keys it closes, and the list
+//! shows the results.
 
 mod ended;
 mod form;
@@ -11,14 +14,12 @@ mod keep;
 mod overrides;
 mod preview;
 mod send;
-mod started;
 mod supplied;
 
 use latchkey_api::keys::actions::KeyAction;
-use latchkey_api::keys::operations::{Operated, Proposal};
+use latchkey_api::keys::operations::{Operated, Proposal, Selected};
 use latchkey_api::keys::retention::KEEP_DAYS_DEFAULT;
 use latchkey_api::keys::{KeyDetail, KeySummary};
-use latchkey_api::settlements::Settlement;
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -30,12 +31,11 @@ use crate::logic::actions::Task;
 use crate::logic::failure::Failure;
 use crate::logic::keys::doubts::Overrides;
 use crate::logic::keys::remedies::Remedy;
-use crate::logic::words;
-use ended::Results;
+use ended::DialogResults;
+pub(crate) use ended::ResultCard;
 use form::ActionForm;
 pub(crate) use form::proposed_response;
 pub(crate) use overrides::RemedyButtons;
-use started::Progress;
 pub(crate) use supplied::{ResultFields, Supplied};
 
 /// The state of the dialog. There is one for the whole dashboard.
@@ -48,6 +48,8 @@ pub(crate) struct Acting {
     task: RwSignal<Task>,
     /// The keys, each as it was seen.
     keys: RwSignal<Vec<KeySummary>>,
+    /// How many more keys their group has than one selection takes.
+    beyond_selection: RwSignal<usize>,
     busy: RwSignal<bool>,
     // Your input and its result are here, so that they outlast a session.
     reason: RwSignal<String>,
@@ -63,8 +65,8 @@ pub(crate) struct Acting {
     has_met_new_doubt: RwSignal<bool>,
     /// Another operator's change that you are approving. It replaces the fields for the result.
     proposal: RwSignal<Option<Proposal>>,
-    /// The server's background job, if the selection was too large for one request.
-    started: RwSignal<Option<Settlement>>,
+    /// The id of the server's background job, if the selection was too large for one request.
+    pub(crate) started: RwSignal<Option<String>>,
     failure: RwSignal<Option<Failure>>,
     results: RwSignal<Vec<Operated>>,
 }
@@ -78,6 +80,7 @@ impl Acting {
             done: RwSignal::new(0),
             task: RwSignal::new(Task::Keep),
             keys: RwSignal::new(Vec::new()),
+            beyond_selection: RwSignal::default(),
             busy: RwSignal::new(false),
             reason: RwSignal::default(),
             force: RwSignal::default(),
@@ -94,7 +97,15 @@ impl Acting {
 
     /// Opens the dialog to do `action` to `keys` of a list, as they are on the screen.
     pub(crate) fn ask(self, action: KeyAction, keys: Vec<KeySummary>) {
+        let total = keys.len();
+        self.ask_about_group(action, keys, total);
+    }
+
+    /// The same for the first `keys` of a group, which has `total` keys.
+    pub(crate) fn ask_about_group(self, action: KeyAction, keys: Vec<KeySummary>, total: usize) {
+        let beyond_selection = total.saturating_sub(keys.len());
         if self.open_for(Task::Decide(action), keys) {
+            self.beyond_selection.set(beyond_selection);
             self.load_doubts();
         }
     }
@@ -153,6 +164,7 @@ impl Acting {
 
         self.task.set(task);
         self.keys.set(keys);
+        self.beyond_selection.set(0);
         self.reason.set(String::new());
         self.force.set(false);
         self.supplied.reset("200");
@@ -161,11 +173,33 @@ impl Acting {
         self.has_met_new_doubt.set(false);
         self.proposal.set(None);
         self.failure.set(None);
-        self.started.set(None);
-        self.results.set(Vec::new());
+        self.forget_results();
 
         self.open.set(true);
         true
+    }
+
+    /// Drops the results of the last change.
+    pub(crate) fn forget_results(self) {
+        self.started.set(None);
+        self.results.set(Vec::new());
+    }
+
+    /// Whether the dialog is about several keys.
+    fn is_selection(self) -> bool {
+        self.keys.with(|keys| keys.len() > 1)
+    }
+
+    /// The keys that a submit sends. A single key is always sent, because you can override its
+    /// doubts.
+    fn keys_to_send(self) -> Vec<Selected> {
+        self.keys.with(|keys| {
+            if let [key] = keys.as_slice() {
+                return vec![Selected::of(key)];
+            }
+            let to_send = self.task.get().keys_to_send(keys, self.force.get());
+            to_send.into_iter().map(Selected::of).collect()
+        })
     }
 
     /// The identity of the key that you are about to decide, unless there are several.
@@ -218,7 +252,7 @@ impl Acting {
     fn title(self) -> String {
         let object = self.keys.with(|keys| match keys.as_slice() {
             [key] => key.name().to_owned(),
-            keys => words::keys(keys.len()),
+            _ => "selected keys".to_owned(),
         });
         self.task.get().phrase(Some(&object))
     }
@@ -235,19 +269,16 @@ pub(crate) fn ActionDialog(app: App) -> impl IntoView {
     }
 }
 
-/// The form, and then the progress or the results.
+/// The form, and then the results.
 #[component]
 fn Content(app: App) -> impl IntoView {
     let acting = app.acting;
     fields::keep_across_sign_in(app, acting.reason, "latchkey-reason");
     let has_ended = Memo::new(move |_| !acting.results.with(Vec::is_empty));
-    let has_started = Memo::new(move |_| acting.started.with(Option::is_some));
 
     live(move || {
-        if has_started.get() {
-            view! { <Progress app /> }.into_any()
-        } else if has_ended.get() {
-            view! { <Results app /> }.into_any()
+        if has_ended.get() {
+            view! { <DialogResults app /> }.into_any()
         } else {
             view! { <ActionForm app task=acting.task.get() /> }.into_any()
         }

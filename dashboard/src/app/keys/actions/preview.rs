@@ -3,12 +3,19 @@
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::keys::stuck_groups::{StuckGroup, stuck_groups};
 use latchkey_api::keys::{KeyState, KeySummary};
 use leptos::prelude::*;
 
+use crate::app::App;
+use crate::app::keys::groups::{GroupNotes, title};
 use crate::app::widgets::badges::{KeyBadge, StateBadge};
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::Notice;
 use crate::logic::actions::label;
-use crate::logic::words;
+use crate::logic::keys::groups::origin;
+use crate::logic::words::Tone;
+use crate::logic::{time, words};
 
 /// More keys than this are shown as numbers by state.
 const SHOWN_MAX: usize = 20;
@@ -47,7 +54,6 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
         {intro}
         <div class="preview" role="region" tabindex="0" aria-label="What will happen">
             {timed_out_warning(keys)}
-            {still_working_warning(action, keys)}
             {states}
         </div>
         {notes}
@@ -72,22 +78,66 @@ fn timed_out_warning(keys: &[KeySummary]) -> Option<AnyView> {
     Some(warning.into_any())
 }
 
-/// Warns before a release of selected keys whose request may still run in the service, although no
-/// gateway listens for its answer.
-fn still_working_warning(action: KeyAction, keys: &[KeySummary]) -> Option<AnyView> {
-    let count = keys
-        .iter()
-        .filter(|key| key.may_run_until_us.is_some() && key.listening_until_us.is_none())
-        .count();
-    if count == 0 || keys.len() == 1 || action != KeyAction::Release {
+/// The groups of the selected keys, with a warning if there are several.
+#[component]
+pub(super) fn SelectedGroups(app: App) -> impl IntoView {
+    let all = app.acting.keys.with_untracked(|keys| stuck_groups(keys));
+    if all.is_empty() {
         return None;
     }
 
-    let text = format!(
-        "The service may still be working on {}. That doubt ends within five minutes.",
-        words::keys(count)
-    );
-    Some(view! { <section class="risky" id="still-working"><p>{text}</p></section> }.into_any())
+    let warning = (all.len() > 1).then(|| {
+        let title = format!("These keys are in {} groups", time::count(all.len() as u64));
+        let detail = "They may have got stuck for different reasons. Check each group.";
+        view! { <Notice tone=Tone::Warn title detail /> }
+    });
+    let row = |group: &StuckGroup| {
+        view! {
+            <li>
+                <div>
+                    <strong>{title(app, group)}</strong>
+                    <GroupNotes app group=group.clone() origin=origin(group, &all) />
+                </div>
+            </li>
+        }
+    };
+
+    Some(view! {
+        <div id="selected-groups">
+            {warning}
+            <ul class="groups" tabindex="0" aria-label="Groups of stuck keys">
+                {all.iter().map(row).collect_view()}
+            </ul>
+        </div>
+    })
+}
+
+/// Says how many keys the change leaves out, and why.
+#[component]
+pub(super) fn LeftOut(
+    app: App,
+    /// How many of the selected keys a submit sends.
+    to_send: Memo<usize>,
+) -> impl IntoView {
+    let selected = app.acting.keys.with_untracked(Vec::len);
+    let waiting = move || {
+        let count = selected.checked_sub(to_send.get()).filter(|count| *count > 0)?;
+        let title =
+            format!("{} of {} must still wait", time::count(count as u64), words::keys(selected));
+        let detail = "This release leaves out keys on which your service may still be working.";
+        Some(view! { <div id="still-working"><Notice tone=Tone::Warn title detail /></div> })
+    };
+    let beyond = move || {
+        let count = Some(app.acting.beyond_selection.get()).filter(|count| *count > 0)?;
+        let title = format!("This group has {}", words::many(count as u64, "more key"));
+        let detail = format!(
+            "One selection takes {}. Release the group again for the rest.",
+            words::keys(selected)
+        );
+        Some(view! { <div id="beyond-selection"><Notice tone=Tone::Warn title detail /></div> })
+    };
+
+    view! { {live(waiting)}{live(beyond)} }
 }
 
 /// What `action` does to the `keys` that are in `state`.

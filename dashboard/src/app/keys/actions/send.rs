@@ -20,6 +20,7 @@ use super::{Acting, keep};
 use crate::app::App;
 use crate::app::browser::{dom, fetch};
 use crate::logic::actions::Task;
+use crate::logic::route::Route;
 use crate::logic::words;
 
 /// What you entered.
@@ -77,6 +78,11 @@ fn show_response(app: App, response: fetch::ApiResult<Vec<Operated>>) {
     }
     acting.failure.set(failure.filter(|failure| !failure.is_signed_out()));
 
+    let is_over_list = app.location.with_untracked(|location| location.route == Route::InFlight);
+    if has_started || (is_over_list && !results.is_empty()) {
+        acting.open.set(false);
+    }
+
     if !results.is_empty() {
         app.announce(words::sentence(&results));
         acting.results.set(results);
@@ -87,9 +93,10 @@ fn show_response(app: App, response: fetch::ApiResult<Vec<Operated>>) {
 /// change of a single key, or if the server changes a large selection in the background.
 async fn send(acting: Acting) -> fetch::ApiResult<Vec<Operated>> {
     let change = Change::from_form(acting);
-    let keys: Vec<_> = acting.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
+    let keys = untrack(|| acting.keys_to_send());
 
     if let Task::Decide(action) = change.task
+        && !untrack(|| acting.is_selection())
         && let [key] = keys.as_slice()
     {
         let result = decide_one_key(acting, &change, action, key).await?;
@@ -101,7 +108,7 @@ async fn send(acting: Acting) -> fetch::ApiResult<Vec<Operated>> {
     {
         let start = StartSelection { keys, reason: change.reason, change: in_background };
         let started: Settlement = fetch::upload("/settlements/selection", &start).await?;
-        acting.started.set(Some(started));
+        acting.started.set(Some(started.id));
         return Ok(Vec::new());
     }
 

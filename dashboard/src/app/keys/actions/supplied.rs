@@ -113,7 +113,7 @@ pub(crate) fn ResultFields(
         <fieldset>
             <legend>{title}</legend>
             <label class="field">
-                <span>"Status, such as 200 for paid or 402 for declined"</span>
+                <span>"Status, such as 200 for a success or 422 for a failure"</span>
                 <input
                     type="number"
                     name="status"

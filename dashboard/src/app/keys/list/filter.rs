@@ -1,14 +1,18 @@
-//! The form that filters the list of keys. Each choice shows how many keys it has.
+//! The form that filters the list of keys, and the buttons that remove a filter. Each choice shows
+//! how many keys it has.
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::list::{Group, Groups, KeyQuery};
 use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause};
 use leptos::prelude::*;
+use web_sys::HtmlInputElement;
 
 use super::Page;
+use crate::app::browser::dom;
 use crate::app::widgets::fields::{Choice, SelectField};
 use crate::app::widgets::live::live;
-use crate::logic::filters::{given, listed, narrows};
+use crate::app::widgets::times::date_and_time;
+use crate::logic::filters::{ActiveFilter, active, given, listed, narrows};
 use crate::logic::{time, words};
 
 /// Ages that can be chosen, in s.
@@ -22,6 +26,9 @@ const AGES: [(&str, &str); 5] = [
 
 /// The option's value for a group whose name is empty, such as anonymous clients.
 const ANONYMOUS: &str = "(anonymous)";
+
+/// "Until" includes its whole second.
+const REST_OF_SECOND_US: u64 = 999_999;
 
 /// The form.
 #[component]
@@ -53,10 +60,140 @@ pub(super) fn KeyFilters(page: Page) -> impl IntoView {
             on:submit=|event| event.prevent_default()
         >
             <StateFilter page />
+            <AttemptFilters page />
             <AgeFilter page />
             {live(move || page.groups.with(|groups| group_filters(page, groups)))}
             {live(clear)}
         </form>
+        <ActiveFilters page />
+    }
+}
+
+/// A button for each filter in the address, which removes it. Links can have filters for which the
+/// form has no field, and a phone folds the form.
+#[component]
+fn ActiveFilters(page: Page) -> impl IntoView {
+    let button = move |ActiveFilter { text, without }| {
+        let label = format!("Remove filter {text}");
+        let remove = move |_| {
+            page.change_query(|query| *query = KeyQuery { page: None, ..without.clone() });
+            request_animation_frame(dom::focus_page);
+        };
+        view! {
+            <button type="button" class="small" aria-label=label on:click=remove>{text}</button>
+        }
+    };
+
+    live(move || {
+        let filters = page.query.with(|query| active(query, date_and_time));
+        (!filters.is_empty()).then(|| {
+            view! {
+                <div class="active-filters" role="group" aria-label="Active filters">
+                    {filters.into_iter().map(button).collect_view()}
+                </div>
+            }
+        })
+    })
+}
+
+/// Filters by the request, and by its last attempt.
+#[component]
+fn AttemptFilters(page: Page) -> impl IntoView {
+    view! {
+        <InputFilter
+            page
+            label="Method"
+            get=|query| query.method.clone()
+            set=|query, text| query.method = given(text)
+        />
+        <InputFilter
+            page
+            label="Path"
+            example="/orders/{id}/pay"
+            get=|query| query.path.clone()
+            set=|query, text| query.path = given(text)
+        />
+        <InputFilter
+            page
+            label="Status"
+            kind=Input::Status
+            get=|query| query.status.map(|status| status.to_string())
+            set=|query, text| query.status = text.parse().ok()
+        />
+        <InputFilter
+            page
+            label="Since"
+            kind=Input::Time
+            get=|query| query.from_us.map(dom::local_time)
+            set=|query, text| query.from_us = dom::parse_time(&text)
+        />
+        <InputFilter
+            page
+            label="Until"
+            kind=Input::Time
+            get=|query| query.until_us.map(dom::local_time)
+            set=|query, text| {
+                query.until_us = dom::parse_time(&text).map(|at_us| at_us + REST_OF_SECOND_US);
+            }
+        />
+    }
+}
+
+/// What an [`InputFilter`] takes.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Input {
+    #[default]
+    Text,
+    Status,
+    /// A time in the browser's zone, to the second.
+    Time,
+}
+
+/// A field into which you type one filter.
+#[component]
+fn InputFilter(
+    page: Page,
+    label: &'static str,
+    #[prop(optional)] kind: Input,
+    /// Shown while the field is empty.
+    #[prop(optional)]
+    example: Option<&'static str>,
+    /// Reads this filter from a query.
+    get: fn(&KeyQuery) -> Option<String>,
+    /// Writes the field's text into a query.
+    set: fn(&mut KeyQuery, String),
+) -> impl IntoView {
+    let (input_type, min, max) = match kind {
+        Input::Text => ("text", None, None),
+        Input::Status => ("number", Some("100"), Some("999")),
+        Input::Time => ("datetime-local", Some("2000-01-01T00:00"), Some("9999-12-31T00:00")),
+    };
+
+    let value = Memo::new(move |_| page.query.with(get).unwrap_or_default());
+    let on_change = move |event: web_sys::Event| {
+        // A field for times reports each digit, also while its year is still 0020.
+        let input: HtmlInputElement = event_target(&event);
+        if input.check_validity() {
+            page.change_query(|query| set(query, input.value().trim().to_owned()));
+        }
+    };
+
+    view! {
+        <label class="field" class:time=kind == Input::Time>
+            <span>{label}</span>
+            <input
+                type=input_type
+                name=label.to_lowercase()
+                min=min
+                max=max
+                step=min.map(|_| "1")
+                placeholder=example
+                autocomplete="off"
+                spellcheck="false"
+                prop:value=move || value.get()
+                on:change=on_change
+            />
+        </label>
     }
 }
 
@@ -107,12 +244,19 @@ fn set_state(query: &mut KeyQuery, value: &str) {
 
 #[component]
 fn AgeFilter(page: Page) -> impl IntoView {
-    let options = AGES.map(|(seconds, text)| Choice::new(seconds, text)).into();
     let value = move || page.query.get().age_min_s.map(|age| age.to_string()).unwrap_or_default();
     let on_change =
         move |value: String| page.change_query(|query| query.age_min_s = value.parse().ok());
 
-    view! { <SelectField label="Older than" options value on_change /> }
+    // An address can have any age.
+    let other_age = Memo::new(move |_| {
+        Some(value()).filter(|age| AGES.iter().all(|(seconds, _)| seconds != age))
+    });
+    live(move || {
+        let mut options = Vec::from(AGES.map(|(seconds, text)| Choice::new(seconds, text)));
+        options.extend(other_age.get().map(|age| Choice::new(&age, &format!("{age} s"))));
+        view! { <SelectField label="Older than" options value on_change /> }
+    })
 }
 
 /// Filters by what the listed keys have in common.

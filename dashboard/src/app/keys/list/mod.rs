@@ -1,12 +1,14 @@
-//! The keys without a final result, stuck ones first.
+//! The keys without a final result: the groups of the stuck ones, and then all in a table.
 //!
 //! Filters, order and page are in the URL. While keys are selected or a dialog is open, the list
 //! does not change: you act on what you saw.
 
 mod bar;
+mod bulk_changes;
 mod expiry;
 mod export;
 mod filter;
+mod groups;
 mod keyboard;
 mod row;
 mod rows;
@@ -19,6 +21,7 @@ use leptos::prelude::*;
 use crate::app::App;
 use crate::app::browser::poll::{Poll, on_change, poll};
 use crate::app::browser::{dom, fetch};
+use crate::app::keys::actions::ResultCard;
 use crate::app::widgets::copy::ShellCommands;
 use crate::app::widgets::status::PageHeader;
 use crate::logic::actions::{barred, hindrance};
@@ -27,8 +30,10 @@ use crate::logic::keys::selection::Selection;
 use crate::logic::live_updates::Pause;
 use crate::logic::{filters, words};
 use bar::SelectionBar;
+use bulk_changes::{BulkChanges, CurrentChanges, EarlierChanges};
 use expiry::ExpiringKeys;
 use filter::KeyFilters;
+use groups::{ListedGroups, StuckGroups};
 use rows::Rows;
 use table::KeyList;
 
@@ -45,6 +50,7 @@ struct Page {
     listed: RwSignal<Option<Listed>>,
     /// The choices of the filters.
     groups: RwSignal<Groups>,
+    stuck_groups: RwSignal<ListedGroups>,
     rows: Rows,
     selection: RwSignal<Selection>,
     /// The current row, for keyboard shortcuts.
@@ -71,6 +77,7 @@ pub(crate) fn KeyListPage(app: App) -> impl IntoView {
         query,
         listed: RwSignal::new(None),
         groups: RwSignal::new(Groups::default()),
+        stuck_groups: RwSignal::default(),
         rows: Rows::new(),
         selection: RwSignal::new(Selection::default()),
         current: RwSignal::new(None),
@@ -82,15 +89,22 @@ pub(crate) fn KeyListPage(app: App) -> impl IntoView {
     page.follow(poll);
     keyboard::listen(page);
 
+    app.acting.forget_results();
+    let changes = BulkChanges::load(app);
+
     let cli = move || query.with(|query| commands::cli_list(&dom::root(), query));
     let curl = move || query.with(|query| commands::curl_list(&dom::root(), query));
 
     view! {
         <PageHeader app poll title="Open keys" />
+        <ResultCard app />
+        <CurrentChanges changes />
         <ExpiringKeys page />
+        <StuckGroups page />
         <KeyFilters page />
         <SelectionBar page />
         <KeyList page poll />
+        <EarlierChanges changes />
         <ShellCommands app cli curl />
     }
 }
@@ -117,6 +131,11 @@ impl Page {
         }
 
         self.app.sync_clock(page.now_us);
+        let stuck_groups = ListedGroups::of(&page, &query);
+        if self.stuck_groups.with_untracked(|before| *before != stuck_groups) {
+            self.stuck_groups.set(stuck_groups);
+        }
+
         let KeyPage { keys, total, groups, more, .. } = page;
         let on_page = self.rows.show(keys);
 

@@ -1,5 +1,5 @@
-//! The top of a key's page: one word (the headline) that answers "Was it paid?", and how the key
-//! got there.
+//! The top of a key's page: one word (the headline) that answers "Did it go through?", and how the
+//! key got there.
 
 use latchkey_api::keys::actions::STILL_LISTENING;
 use latchkey_api::keys::doubts::DoubtKind;
@@ -10,8 +10,9 @@ use super::Page;
 use crate::app::widgets::badges::{HeadlineBadge, KeyBadge};
 use crate::app::widgets::live::live;
 use crate::app::widgets::times::Ago;
+use crate::logic::actions::needs_decision;
 use crate::logic::keys::headline;
-use crate::logic::{time, words};
+use crate::logic::time;
 
 /// The headline, what it means, and its cause.
 pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
@@ -27,6 +28,12 @@ pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
     let next_step = headline::next_step(key, &detail.on_ambiguous)
         .map(|text| view! { " "<span id="next-step">{text}</span> });
 
+    // The page asks "Did it go through?" for such a key, so the meaning would repeat the headline.
+    // An order's meaning also says what happens to its other keys.
+    let is_asked = key.is_plain() && key.state.known().is_some_and(needs_decision);
+    let meaning = key.headline_meaning().filter(|_| !is_asked);
+    let has_sentence = meaning.is_some() || next_step.is_some();
+
     let cause = cause(detail).map(|cause| {
         view! {
             <p class="why">
@@ -37,7 +44,7 @@ pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
     let duplicate = key.suspected_duplicate.then(|| {
         view! {
             <p class="why">
-                <strong>"The request may have run twice: compare with the service."</strong>
+                <strong>"The request may have run twice: compare with your service."</strong>
             </p>
         }
     });
@@ -52,9 +59,8 @@ pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
 
     view! {
         <div class="state-line">
-            <h2>"Was it paid?"</h2>
             {badge}
-            <p>{key.headline_meaning()}{next_step}</p>
+            {has_sentence.then(|| view! { <p>{meaning}{next_step}</p> })}
         </div>
         {cause}
         {frees_itself(page, detail)}
@@ -116,15 +122,15 @@ fn listening(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     Some(view! { <p id="listening">{live(text)}</p> }.into_any())
 }
 
-/// Whose request it was, and how many others for its order were stopped.
-pub(super) fn request(_: Page, detail: &KeyDetail) -> AnyView {
-    let key = &detail.summary;
+/// Why retries got 409 if the cause does not say so, and how many requests for an order were
+/// stopped.
+pub(super) fn rejections(_: Page, detail: &KeyDetail) -> AnyView {
+    let has_cause = detail.summary.why().is_some();
+    let why_rejected = detail.why_rejected().filter(|_| !has_cause);
+
     view! {
-        {detail.stopped_requests().map(|text| view! { <p id="stopped">{text}</p> })}
-        <p class="request">
-            <strong>{key.request.clone()}</strong>" "{words::client(&key.client).to_owned()}
-            " \u{b7} "{key.rule.clone()}" \u{b7} "{key.gateway.clone()}
-        </p>
+        {why_rejected.map(|text| view! { <p class="why" id="why-rejected">{text}</p> })}
+        {detail.stopped_requests().map(|text| view! { <p class="why" id="stopped">{text}</p> })}
     }
     .into_any()
 }

@@ -3,6 +3,7 @@
 
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
+use latchkey_api::keys::lookup::TRY_A_SUCCESS;
 use latchkey_api::keys::{Headline, KeyDetail, KeySummary, MISSING_CONDITION};
 use leptos::prelude::*;
 
@@ -13,6 +14,7 @@ use crate::app::keys::doubts;
 use crate::app::widgets::confirm::{ConfirmButton, Question, RequestBody};
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::Notice;
+use crate::app::widgets::text::with_code;
 use crate::logic::actions::{button, hindrance, is_offered, needs_decision};
 use crate::logic::keys::remedies::remedies;
 use crate::logic::keys::{headline, tool_links};
@@ -22,12 +24,14 @@ use crate::logic::words::Tone;
 pub(super) fn decision(page: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
     let proposal = detail.proposal.as_ref().map(|waiting| proposal::notice(page, detail, waiting));
-    let prompt = search_prompt(key).map(|text| view! { <p id="decision-title">{text}</p> });
+    let links = search_links(page, key);
+    let links = (!links.is_empty()).then(|| view! { <p class="links">{links}</p> });
 
     view! {
         {doubts_notice(page, detail)}
         {proposal}
-        <div>{prompt}<p class="links">{search_terms(page, key)}{search_links(page, key)}</p></div>
+        {search_prompt(key)}
+        {links}
         <div class="actions" role="group" aria-label="Actions">
             {action_button(page, KeyAction::Resolve, key)}
             {action_button(page, KeyAction::Release, key)}
@@ -36,22 +40,41 @@ pub(super) fn decision(page: Page, detail: &KeyDetail) -> AnyView {
         </div>
         {not_asking_notice(detail)}
         {missing_condition(detail)}
+        {label_advice(key)}
     }
     .into_any()
 }
 
+/// Whether an operator has to find out what happened to the request. Only the record of a session
+/// (`one_at_a_time`) frees itself, after a wait.
+fn is_left_to_operator(key: &KeySummary) -> bool {
+    key.frees_itself_at_us.is_none() && (key.stuck || key.state.known().is_some_and(needs_decision))
+}
+
 /// Where to look the request up. Nothing if its outcome needs no checking.
-fn search_prompt(key: &KeySummary) -> Option<&'static str> {
-    // Only the record of a session (`one_at_a_time`) frees itself, after a wait.
-    if key.frees_itself_at_us.is_some() {
-        Some("To find out, search your service's log for this request:")
-    } else if key.state.known().is_some_and(needs_decision) {
-        Some("Did it go through? Search your provider for this key:")
-    } else if headline::known(key.headline) == Headline::Pending {
-        Some("To find out, search your provider for this key:")
-    } else {
-        None
+fn search_prompt(key: &KeySummary) -> Option<AnyView> {
+    if is_left_to_operator(key) {
+        let prompt = view! {
+            <div>
+                <p id="decision-title">"Did it go through? Search your service's records."</p>
+                <p id="try-a-success">{TRY_A_SUCCESS}</p>
+            </div>
+        };
+        return Some(prompt.into_any());
     }
+
+    let is_unclear =
+        key.frees_itself_at_us.is_some() || headline::known(key.headline) == Headline::Pending;
+    is_unclear.then(|| {
+        view! { <p id="decision-title">"To find out, search your service's records."</p> }
+            .into_any()
+    })
+}
+
+/// How to make the next search easier, if the key has no label.
+fn label_advice(key: &KeySummary) -> Option<AnyView> {
+    let text = key.label_advice().filter(|_| is_left_to_operator(key))?;
+    Some(view! { <p id="label-advice" class="faint">{with_code(text)}</p> }.into_any())
 }
 
 /// The server can ask a service whether a request took effect. This says why it does not for this
@@ -118,18 +141,6 @@ fn doubts_to_show(detail: &KeyDetail) -> Vec<&Doubt> {
     doubts
 }
 
-/// What to search the provider for: the keys that the gateway sent to it, or else the request's ID.
-fn search_terms(page: Page, key: &KeySummary) -> Vec<AnyView> {
-    let term = |name: &str, what: &'static str, value: &str| {
-        view! { {name.to_owned()}" "{super::copyable(page, what, value)} }.into_any()
-    };
-
-    if key.sent_keys.is_empty() {
-        return vec![term("Request ID", "the request ID", &key.request_id)];
-    }
-    key.sent_keys.iter().map(|sent| term(&sent.header, "the upstream key", &sent.value)).collect()
-}
-
 /// Links to the tools in which the key can be searched.
 fn search_links(page: Page, key: &KeySummary) -> Vec<AnyView> {
     let templates = page.app.me().map(|me| me.links).unwrap_or_default();
@@ -152,7 +163,7 @@ fn search_links(page: Page, key: &KeySummary) -> Vec<AnyView> {
     links
 }
 
-/// Deleting can make a payment run twice, so its button is among the details.
+/// Deleting can make a request run twice, so its button is among the details.
 pub(super) fn delete_button(page: Page, detail: &KeyDetail) -> AnyView {
     action_button(page, KeyAction::Delete, &detail.summary)
 }

@@ -1,4 +1,4 @@
-//! The rarely needed details on a key's page, such as its client, gateway, attempts and expiry.
+//! The rarely needed details on a key's page, such as its rule, gateway, attempts and expiry.
 
 use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
 use leptos::prelude::*;
@@ -6,15 +6,13 @@ use leptos::prelude::*;
 use super::expiry::KeepButton;
 use super::{Page, copyable};
 use crate::app::widgets::times::{Ago, date_and_time};
-use crate::logic::{time, words};
+use crate::logic::time;
 
 /// The details.
 pub(super) fn facts(page: Page, detail: &KeyDetail) -> AnyView {
     let app = page.app;
     let key = &detail.summary;
 
-    let label =
-        (!key.label.is_empty()).then(|| fact("Label", copyable(page, "the label", &key.label)));
     let client_key = (!key.key.is_empty())
         .then(|| fact("Client's key", copyable(page, "the client's key", &key.key)));
     let status = key.last_status.map(|status| fact("Last status", text(&status.to_string())));
@@ -27,10 +25,7 @@ pub(super) fn facts(page: Page, detail: &KeyDetail) -> AnyView {
 
     view! {
         <dl class="facts">
-            {label}
             {client_key}
-            {fact("Request ID", copyable(page, "the request ID", &key.request_id))}
-            {fact("Client", text(words::client(&key.client)))}
             {fact("Rule", text(&key.rule))}
             {fact("Gateway", text(&key.gateway))}
             {fact("Attempts", text(&format!("{} of {}", key.sent, key.attempts_max)))}
@@ -76,10 +71,11 @@ fn expiry(page: Page, key: &KeySummary) -> AnyView {
     view! { <span>{expires}</span>{keep} }.into_any()
 }
 
-fn fact(name: &'static str, value: AnyView) -> AnyView {
+/// One row of a list of facts.
+pub(super) fn fact(name: &'static str, value: AnyView) -> AnyView {
     view! { <div><dt>{name}</dt><dd>{value}</dd></div> }.into_any()
 }
 
-fn text(text: &str) -> AnyView {
+pub(super) fn text(text: &str) -> AnyView {
     view! { <span>{text.to_owned()}</span> }.into_any()
 }

@@ -1,4 +1,4 @@
-//! The dashboard's page of one key: whether it was paid, what you can do, and the details.
+//! The dashboard's page of one key: whether it went through, what you can do, and the details.
 //!
 //! While a request runs, its gateway keeps renewing a *lease* on the key. So responses differ all
 //! the time, and the page takes care to redraw only what has really changed.
@@ -7,6 +7,7 @@ mod answer;
 mod decision;
 mod expiry;
 mod facts;
+mod lookup;
 mod proposal;
 mod questions;
 mod response;
@@ -202,9 +203,10 @@ fn Content(page: Page, identity: String) -> impl IntoView {
     view! {
         <section class="card decision" aria-labelledby="heading">
             {stable_part(answer::answer)}
+            {part(answer::rejections)}
+            {stable_part(lookup::lookup)}
             {stable_part(decision::decision)}
             <ExpiryWarning page />
-            {part(answer::request)}
         </section>
         <Tries page />
         {part(questions::answers)}
@@ -276,10 +278,6 @@ fn Commands(page: Page, identity: String) -> impl IntoView {
 
 /// A value with a button that copies it.
 fn copyable(page: Page, what: &'static str, value: &str) -> AnyView {
-    if value.is_empty() {
-        return view! { <span class="faint">"none"</span> }.into_any();
-    }
-
     view! {
         <code class="whole">{value.to_owned()}</code>
         <CopyButton app=page.app label="Copy" what text=value.to_owned() />

@@ -1,0 +1,41 @@
+//! The texts of a group of stuck keys, which the list and the dialog that changes keys share.
+
+use latchkey_api::keys::stuck_groups::{EARLIER_UNKNOWN, StuckGroup};
+use latchkey_api::text::in_reading_order;
+use leptos::prelude::*;
+
+use crate::app::App;
+use crate::app::browser::dom;
+use crate::app::widgets::live::live;
+use crate::logic::time;
+
+/// For example `POST /v1/messages, 500, 15:23:07 to 15:24:10, 128 keys`, in the browser's zone.
+pub(super) fn title(app: App, group: &StuckGroup) -> String {
+    let now_us = untrack(|| app.store_now());
+    in_reading_order(&group.title(|at_us| time::clock_with_day(at_us, now_us, dom::to_local)))
+}
+
+/// Explains the periods in titles.
+pub(super) fn period_note() -> String {
+    let zone = time::zone(dom::now_ms() / 1_000, dom::to_local);
+    format!("A period is when the last attempts began, in {zone}.")
+}
+
+/// What stands below a group's title.
+#[component]
+pub(super) fn GroupNotes(
+    app: App,
+    group: StuckGroup,
+    /// The group's rule and namespace, if other groups have different ones.
+    origin: Option<String>,
+) -> impl IntoView {
+    let earlier_unknown =
+        group.earlier_unknown.then(|| view! { <p class="group-warning">{EARLIER_UNKNOWN}</p> });
+    let waiting = Memo::new(move |_| group.waiting(app.store_now()));
+
+    view! {
+        {origin.map(|origin| view! { <p class="faint">{origin}</p> })}
+        {earlier_unknown}
+        {live(move || waiting.get().map(|text| view! { <p class="group-warning">{text}</p> }))}
+    }
+}
