@@ -83,10 +83,9 @@ fn the_headline_comes_first_at_a_terminal_and_is_the_last_row_in_a_pipe() {
         row.split_whitespace().next().unwrap().to_owned()
     };
     let shown = world.shown_at_terminal(&command);
-    assert!(
-        shown.starts_with("headline") && shown.lines().nth(1).unwrap().starts_with("next step"),
-        "{shown}"
-    );
+    for (row, name) in shown.lines().zip(["headline", "why", "next step"]) {
+        assert!(row.starts_with(name), "{shown}");
+    }
     assert_eq!(row_before_headline(&world.run(&command).ok().out), "revision");
 }
 

@@ -5,6 +5,7 @@
 //! other, and ratios are taken within a round: a machine that slows down does so for all of them.
 
 mod cpu;
+mod groups;
 mod hostile;
 mod load;
 mod network;
@@ -24,6 +25,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::stage::{PEER_PATH, StoreKind};
+pub use groups::{GroupsPlan, groups};
 pub use hostile::{Hostile, HostilePlan, hostile};
 use load::Measured;
 pub use network::{NetworkPlan, network};

@@ -96,6 +96,8 @@ enum Other {
     /// Finds a few stuck keys among very many that wait for a retry. Fails if one is missing, or if
     /// that takes a second.
     Stuck(bench::StuckPlan),
+    /// Lists 50,000 stuck keys with their groups. Fails if that takes over twice as long as reading them.
+    Groups(bench::GroupsPlan),
 }
 
 #[derive(Args)]
@@ -202,6 +204,10 @@ async fn main() -> ExitCode {
                 Ok(if is_quick { ExitCode::SUCCESS } else { ExitCode::FAILURE })
             }
             Some(Other::Store(arguments)) => store(arguments).await,
+            Some(Other::Groups(plan)) => {
+                let is_quick = bench::groups(&plan, |row| println!("{row}")).await?;
+                Ok(if is_quick { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
             Some(Other::Stuck(plan)) => {
                 let is_quick = bench::stuck(&plan, |row| println!("{row}")).await?;
                 Ok(if is_quick { ExitCode::SUCCESS } else { ExitCode::FAILURE })

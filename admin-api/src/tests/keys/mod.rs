@@ -13,4 +13,5 @@ pub(crate) mod reading;
 mod reopening;
 pub(crate) mod retention;
 pub(crate) mod stored_errors;
+mod stuck_groups;
 mod tries;

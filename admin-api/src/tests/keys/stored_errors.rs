@@ -123,6 +123,27 @@ async fn only_the_selected_time_runs_again() {
     assert!(!retry_runs(&world, "before", 2).await);
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_the_selected_endpoint_and_client_run_again() {
+    let world = World::start().await;
+    let requests = [("a", "POST /chats/1"), ("b", "PUT /chats/2"), ("c", "POST /chats/import")];
+    for (name, line) in requests {
+        let mut claim = request(name, 1);
+        line.clone_into(&mut claim.subject.request);
+        answer(&world, claim, 404, None).await;
+    }
+
+    let mut errors =
+        json!({ "rule": "payments", "status": 404, "method": "POST", "path": "/chats/{id}" });
+    errors["client"] = "globex".into();
+    assert_eq!(preview(&world, &errors).await["keys"], json!([]));
+    errors["client"] = "acme".into();
+    assert_eq!(rerun(&world, &errors).await["deleted"], 1);
+    for (name, _) in requests {
+        assert_eq!(retry_runs(&world, name, 2).await, name == "a", "{name}");
+    }
+}
+
 #[tokio::test]
 async fn a_redirect_to_the_login_runs_again_and_one_to_a_receipt_does_not() {
     let world = World::start().await;

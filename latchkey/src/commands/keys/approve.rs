@@ -30,7 +30,7 @@ pub struct ApproveArguments {
     #[arg(long, value_name = "ID", required_if_eq("yes", "true"))]
     pub proposal: Option<String>,
 
-    /// Which doubts do not count.
+    /// The safety warnings that you override.
     #[command(flatten)]
     pub overrides: Overrides,
 
@@ -62,7 +62,7 @@ pub(super) fn run(
 
     // Only a proposal to reopen an order names an upstream key: that of the failed payment.
     if let Some(upstream_key) = &proposal.upstream_key {
-        print_aside(&details::all(&detail));
+        print_aside(&details::with_latest_tries(&detail));
         return reopen::confirm_and_send(&client, change, &detail, upstream_key);
     }
 
@@ -73,7 +73,7 @@ pub(super) fn run(
     let wanted = Wanted { status, response, ..Wanted::new(action, force, overrides) };
 
     let shown = std::slice::from_ref(&detail.summary);
-    print_aside(&details::all(&detail));
+    print_aside(&details::with_latest_tries(&detail));
     wanted.refuse_early(&client, shown, change)?;
     print_aside(&plan(shown, action, force));
     let reason = terminal::reason(change)?;

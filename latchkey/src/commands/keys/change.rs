@@ -257,7 +257,7 @@ fn select(client: &Client, which: &Which, action: KeyAction) -> Result<Selection
 /// Everything about one key, or a table of several with their groups.
 fn describe(client: &Client, keys: &[KeySummary], now_us: u64) -> Result<String, Failure> {
     if let [key] = keys {
-        return Ok(details::all(&find::detail(client, &key.identity, None)?.body));
+        return Ok(details::with_latest_tries(&find::detail(client, &key.identity, None)?.body));
     }
 
     let is_wide = false;

@@ -5,7 +5,7 @@ use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
 
 use super::change::{Overrides, Wanted, change_keys};
-use super::deprecated::KeyFlags;
+use super::deprecated::{KeyFlags, NamespaceFlag};
 use super::filters::Filters;
 use super::find::Which;
 use crate::commands::shared::arguments::ChangeArguments;
@@ -22,11 +22,15 @@ pub struct DeleteArguments {
     #[command(flatten)]
     pub deprecated: KeyFlags,
 
+    /// A further flag of 0.1.0.
+    #[command(flatten)]
+    pub namespace: NamespaceFlag,
+
     /// Only a key of this client; '' for anonymous clients
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
 
-    /// Which doubts do not count.
+    /// The safety warnings that you override.
     #[command(flatten)]
     pub overrides: Overrides,
 
@@ -36,8 +40,9 @@ pub struct DeleteArguments {
 }
 
 pub(super) fn run(arguments: &DeleteArguments) -> Result<(), Failure> {
-    let DeleteArguments { key, client, overrides, change, deprecated } = arguments;
-    let filters = Filters { client: client.clone(), ..Default::default() };
+    let DeleteArguments { key, client, overrides, change, deprecated, namespace } = arguments;
+    let namespace = namespace.namespace.clone();
+    let filters = Filters { client: client.clone(), namespace, ..Default::default() };
     let which =
         Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
     let force = false;

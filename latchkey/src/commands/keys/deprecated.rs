@@ -10,16 +10,20 @@ use serde::Serialize;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::terminal;
 
-/// Names a key together with `--client`.
+/// For a command that has no filter `--namespace`.
+#[derive(Args, Clone, Debug, Default)]
+pub struct NamespaceFlag {
+    /// The deployment's namespace
+    #[arg(long, hide = true, requires = "client_key", conflicts_with = "key")]
+    pub namespace: Option<String>,
+}
+
+/// Names a key together with `--namespace` and `--client`.
 #[derive(Args, Clone, Debug, Default)]
 pub struct KeyFlags {
-    /// The deployment's namespace
-    #[arg(long, hide = true, requires_all = ["client", "client_key"], conflicts_with = "key")]
-    pub namespace: Option<String>,
-
     /// The key that the client sent; - reads it from standard input
     #[arg(long = "key", value_name = "KEY", hide = true, allow_hyphen_values = true)]
-    #[arg(requires = "namespace", conflicts_with = "key")]
+    #[arg(requires_all = ["namespace", "client"], conflicts_with = "key")]
     pub client_key: Option<String>,
 }
 
@@ -40,9 +44,12 @@ pub struct ListFlags {
 }
 
 /// The identity that `--namespace`, `--client` and `--key` name, if you passed them.
-pub(super) fn identity(flags: &KeyFlags, client: Option<&str>) -> Result<Option<String>, Failure> {
-    let (Some(namespace), Some(client), Some(key)) = (&flags.namespace, client, &flags.client_key)
-    else {
+pub(super) fn identity(
+    flags: &KeyFlags,
+    namespace: Option<&str>,
+    client: Option<&str>,
+) -> Result<Option<String>, Failure> {
+    let (Some(namespace), Some(client), Some(key)) = (namespace, client, &flags.client_key) else {
         return Ok(None);
     };
     let text = terminal::name_or_input(key)?;

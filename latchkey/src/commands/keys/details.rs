@@ -24,7 +24,7 @@ const EXECUTION_DIGITS: usize = 8;
 const TRIES_SHOWN: usize = 20;
 
 /// The details of a key.
-pub(super) fn all(detail: &KeyDetail) -> String {
+pub(super) fn with_latest_tries(detail: &KeyDetail) -> String {
     with_tries(detail, TRIES_SHOWN)
 }
 

@@ -62,7 +62,7 @@ fn end(arguments: &EndProposalArguments, verb: &str, done: &str) -> Result<(), F
 
     print_aside(&format!(
         "{}\nYou {verb} this proposal. The key stays as it is.\n",
-        details::all(&detail)
+        details::with_latest_tries(&detail)
     ));
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;

@@ -30,7 +30,7 @@ pub(super) enum Lookup {
     /// A part of the name is enough.
     Part,
     /// Like `Part`, and waits for a request's id that a server has not written to the store yet.
-    Patient,
+    PartAndWait,
 }
 
 /// The keys of a change.
@@ -145,10 +145,10 @@ fn refuse_ambiguous(found: &FoundKeys) -> Failure {
     Failure::Usage(why)
 }
 
-/// Asks the server. A `Patient` lookup repeats an empty search for up to [`SHARED_WITHIN`].
+/// Asks the server. `PartAndWait` repeats an empty search for up to [`SHARED_WITHIN`].
 fn search(client: &Client, query: &FindKeys, lookup: Lookup) -> Result<FoundKeys, Failure> {
     let mut found: FoundKeys = client.post("/keys/find", query)?;
-    if lookup == Lookup::Patient && found.keys.is_empty() && found.client.is_none() {
+    if lookup == Lookup::PartAndWait && found.keys.is_empty() && found.client.is_none() {
         print_aside(&format!(
             "Not found yet. Waiting up to {SHARED_WITHIN:?} for the latest requests of all \
              servers.\n"
@@ -170,13 +170,17 @@ pub(super) fn all(client: &Client, query: KeyQuery) -> Result<ApiResponse<KeyPag
 /// The keys of a change: those that are named, or else the stuck ones that match the filters.
 pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Failure> {
     let Which { keys, filters, deprecated } = which;
-    let identity = deprecated::identity(deprecated, filters.client.as_deref())?;
+    let identity =
+        deprecated::identity(deprecated, filters.namespace.as_deref(), filters.client.as_deref())?;
     let names: Vec<_> = keys.iter().chain(&identity).collect();
     if names.is_empty() {
         return stuck_keys(client, filters);
     }
 
-    let other_filters = Filters { client: None, ..filters.clone() };
+    let mut other_filters = Filters { client: None, ..filters.clone() };
+    if identity.is_some() {
+        other_filters.namespace = None;
+    }
     if other_filters != Filters::default() {
         let why = "Only --client can be combined with named keys. Nothing was changed.";
         return Err(Failure::Usage(why.to_owned()));

@@ -20,11 +20,11 @@ const LIMIT: usize = 50;
 /// The arguments of `keys list`.
 #[derive(Args, Debug)]
 pub struct ListArguments {
-    /// Which.
+    /// Which keys to list.
     #[command(flatten)]
     pub filters: Filters,
 
-    /// With which status.
+    /// The filter for the status of the last attempt.
     #[command(flatten)]
     pub status: StatusFilter,
 
@@ -68,7 +68,7 @@ pub struct ListArguments {
     #[command(flatten)]
     pub deprecated: ListFlags,
 
-    /// Where.
+    /// The server, and the form of the output.
     #[command(flatten)]
     pub watched: Watched,
 }

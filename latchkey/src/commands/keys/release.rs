@@ -17,7 +17,7 @@ pub struct ReleaseArguments {
     #[command(flatten)]
     pub which: Which,
 
-    /// With which status.
+    /// The filter for the status of the last attempt.
     #[command(flatten)]
     pub status: StatusFilter,
 
@@ -29,7 +29,7 @@ pub struct ReleaseArguments {
     #[arg(long)]
     pub force: bool,
 
-    /// Which doubts do not count.
+    /// The safety warnings that you override.
     #[command(flatten)]
     pub overrides: Overrides,
 

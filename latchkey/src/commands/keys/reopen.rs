@@ -52,7 +52,7 @@ pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
     terminal::check_no_key_is_left([&arguments.name])?;
 
     let detail = find::detail(&client, order.as_ref().unwrap_or(&name), of_client.as_deref())?.body;
-    print_aside(&details::all(&detail));
+    print_aside(&details::with_latest_tries(&detail));
     let Some(upstream_key) = upstream_key_of_try(&client, &detail, &name)? else {
         return Err(Failure::NotDone(format!(
             "{} does not name exactly one try of an order. Nothing was changed. Name the try that \

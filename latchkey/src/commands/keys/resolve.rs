@@ -37,7 +37,7 @@ pub struct ResolveArguments {
     #[arg(long)]
     pub force: bool,
 
-    /// Which doubts do not count.
+    /// The safety warnings that you override.
     #[command(flatten)]
     pub overrides: Overrides,
 

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::deprecated::KeyFlags;
+use super::deprecated::{KeyFlags, NamespaceFlag};
 use super::find::Lookup;
 use super::{deprecated, details, find};
 use crate::commands::shared::arguments::ServerArguments;
@@ -23,6 +23,10 @@ pub struct ShowArguments {
     #[command(flatten)]
     pub deprecated: KeyFlags,
 
+    /// A further flag of 0.1.0.
+    #[command(flatten)]
+    pub namespace: NamespaceFlag,
+
     /// Only keys of this client; '' for anonymous clients
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
@@ -31,20 +35,25 @@ pub struct ShowArguments {
     #[arg(long)]
     pub all_tries: bool,
 
-    /// Where.
+    /// The server, and the form of the output.
     #[command(flatten)]
     pub server: ServerArguments,
 }
 
 pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.server)?;
-    let identity = deprecated::identity(&arguments.deprecated, arguments.client.as_deref())?;
+    let namespace = arguments.namespace.namespace.as_deref();
+    let identity =
+        deprecated::identity(&arguments.deprecated, namespace, arguments.client.as_deref())?;
     let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
 
-    // A script that starts from a terminal must not wait.
+    // A server needs some seconds to store the id of a rejected request. A person gets to wait for
+    // that. A script, even one that starts from a terminal, gets "not found" at once.
     let is_for_person = terminal::is_interactive() && is_for_people() && !arguments.server.json;
-    let lookup = if is_for_person { Lookup::Patient } else { Lookup::Part };
+    let lookup = if is_for_person { Lookup::PartAndWait } else { Lookup::Part };
     let response = find::detail_by(&client, &name, arguments.client.as_deref(), lookup)?;
+
+    // With `-`, further keys on standard input would be ignored in silence.
     terminal::check_no_key_is_left(arguments.key.iter().chain(&arguments.deprecated.client_key))?;
 
     if arguments.server.json {
@@ -55,7 +64,7 @@ pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
     if arguments.all_tries {
         print(&details::with_tries(&response.body, usize::MAX));
     } else {
-        print(&details::all(&response.body));
+        print(&details::with_latest_tries(&response.body));
     }
     print_aside(&details::lookup_advice(&response.body.summary));
     Ok(())

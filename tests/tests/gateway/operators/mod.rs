@@ -3,6 +3,7 @@
 mod access_log;
 pub(crate) mod decisions;
 mod doubts;
+mod incidents;
 mod results;
 mod server_log;
 mod settlements;
