@@ -2,7 +2,7 @@
 # `rule_files`. Prometheus has to scrape the servers (`/metrics`, port 7071) and Envoy
 # (`/stats/prometheus`) at least every 30 s. docs/metrics.md describes the metrics.
 #
-# severity: page    act now: clients get errors, or payments may have run twice
+# severity: page    act now: clients get errors, or requests may have run twice
 # severity: ticket  act on the next working day
 #
 # Alerts are grouped by `job` and `namespace`. Give each store with its servers and gateways its own
@@ -50,7 +50,7 @@ groups:
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/status.md#findings
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyMustAct'}" }}{{ end }}
 
-# Whether payments are still guarded. These faults can happen while every part looks healthy.
+# Whether requests are still guarded. These faults can happen while every part looks healthy.
 - name: latchkey-protection
   rules:
   # Requests have moved: guarded ones fell by a quarter and 10 more, and unguarded ones rose by half
@@ -58,8 +58,8 @@ groups:
   # until the guarded share is back at 90% of the week's, because the last hour soon looks normal.
   # If only some rules fail, their new share becomes normal after about five days, or earlier if
   # Prometheus has less than a week of history.
-  # CHANGE: it needs about one payment a minute. With fewer, set `on_unmatched: reject` and
-  # `key.required`. LatchkeyRuleUnused finds a rule with a small part of the payments.
+  # CHANGE: it needs about one request a minute. With fewer, set `on_unmatched: reject` and
+  # `key.required`. LatchkeyRuleUnused finds a rule with a small part of the requests.
   - alert: LatchkeyProtectionLost
     expr: |
       (
@@ -313,7 +313,7 @@ groups:
         returns 500, 502, 503 or 504, is too slow, or closes connections without a response. Or
         gateways died while requests were running. What to do: repair the service or the gateway
         first, because every new request may add a key. Do not set the rule to `reexecute` to get
-        rid of the keys: payments may run twice. Then continue with LatchkeyKeysHeld, which names
+        rid of the keys: requests may run twice. Then continue with LatchkeyKeysHeld, which names
         the rules.
       runbook: docs/stuck-keys.md
       runbook_url: >-
@@ -328,7 +328,7 @@ groups:
       summary: A service does not answer questions
       description: >-
         The address for questions of the rule {{ $labels.rule }} has given no valid answer for a
-        minute. Payments with an unknown outcome stay held, and their clients wait. Why: the service
+        minute. Requests with an unknown outcome stay held, and their clients wait. Why: the service
         is down, or its endpoint has moved, rejects the signature or sends another format. What to
         do: `latchkey status` shows the last failure. Repair the endpoint. The server goes on asking,
         so you need not decide these keys.
@@ -783,7 +783,7 @@ groups:
     annotations:
       summary: Many more requests than usual do not match their key
       description: >-
-        Clients get 422. If they then use a new key, they may pay twice. Why: the API's host or path
+        Clients get 422. If they then use a new key, requests may run twice. Why: the API's host or path
         has changed, or a client changes its requests between retries. What to do: undo the latest
         change of the gateway or the client. Then check the service for duplicates.
       runbook: docs/problems.md
@@ -985,7 +985,7 @@ groups:
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/server.md
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyExpiryNear'}" }}{{ end }}
-  # An admin token does not page, because payments do not need it.
+  # An admin token does not page, because requests do not need it.
   - alert: LatchkeyExpiryImminent
     expr: |
       min by (job, namespace, kind, name) (last_over_time(latchkey_expiry_timestamp_seconds{kind=~"certificate|gateway_token"}[15m]))

@@ -1,7 +1,7 @@
 # Prometheus alerting rules for Latchkey. Copy this file next to your Prometheus, and add it to `rule_files`.
 # Scrape a store's servers and gateways in one job, at least every 30 s, as in docs/examples/prometheus.yaml.
 #
-# severity: page    act now: clients get errors, or payments may have run twice
+# severity: page    act now: clients get errors, or requests may have run twice
 # severity: ticket  act on the next working day
 #
 # Give Alertmanager's route `group_by: [ alertname, job, namespace, kind, rule ]`. Each finding is then an
@@ -30,7 +30,7 @@ groups:
       summary: The status has an urgent finding
       description: >-
         {{ $labels.job }} has the finding `{{ $labels.kind }}`{{ with $labels.rule }} for the rule {{ . }}{{
-        end }}. Why: payments are failing or unguarded now, or money may have moved twice. What to do: run
+        end }}. Why: requests are failing or unguarded now, or some may have run twice. What to do: run
         `latchkey status`, or open the dashboard. Both name the remedy.
       runbook: docs/status.md#findings
       runbook_url: >-
@@ -69,7 +69,7 @@ groups:
       summary: No server reports the status
       description: >-
         Prometheus gets no findings{{ with $labels.job }} from {{ . }}{{ end }}. Why: all servers are down,
-        and new payments fail. Or Prometheus scrapes no server that has the admin API and version 0.8.0 or
+        and new requests fail. Or Prometheus scrapes no server that has the admin API and version 0.8.0 or
         later. What to do: read the servers' logs, and start them with their store. Never replace the store
         with an empty one. If they run, check their `metrics_listen`.
       runbook: docs/guarantees.md#what-happens-when-something-dies
@@ -84,7 +84,7 @@ groups:
     annotations:
       summary: A gateway gets no answer from any server
       description: >-
-        New payments through {{ $labels.instance }} fail or run unguarded. Why: the network, its token, the
+        New requests through {{ $labels.instance }} fail or run unguarded. Why: the network, its token, the
         servers or the store fail. What to do: find the reason in its log. Do not restart it, or you lose the
         results that it could not store yet.
       runbook: docs/guarantees.md#what-happens-when-something-dies

@@ -120,7 +120,7 @@ lints! {
         => "Set `on_state_failure` to `reject`, unless a second attempt is harmless.";
     ProxyRepeats = ("proxy-repeats", Warning):
         "Caddy, Traefik and other Go proxies repeat a request that has `Idempotency-Key` and no \
-         body. If one stands before your service, a payment can run twice."
+         body. If one stands before your service, a request can run twice."
         => "Set `key.upstream` to `operation`, unless your service needs `Idempotency-Key`.";
     AskOpenToStrangers = ("ask-open-to-strangers", Warning):
         "Anyone can send a forged event. Each one that makes your service fail causes questions, \
@@ -177,18 +177,18 @@ lints! {
             provider sends it again.";
     InvisibleText = ("invisible-text", Warning):
         "Texts are compared exactly. With a pasted space or an invisible character, a path or a \
-         condition fits nothing, and payments pass unguarded or are misread."
+         condition fits nothing, and requests pass unguarded or are misread."
         => "Type the text again.";
     SuccessRunsAgain = ("success-runs-again", Warning):
-        "If a response with this status can follow a charge, the next attempt charges again. Many \
-         shops answer 200 both for a declined card and for an error after the payment."
+        "If a response with this status can follow the work, the next attempt does that work \
+         again. Many services answer 200 both for a refusal and for an error after the work."
         => "Name the failure by [a condition](rule-details.md#conditions). Or list only \
             `succeeded`, which leaves other 2xx and 3xx unknown.";
     BareWord = ("bare-word", Note):
         "The word does not say where the value is. If you meant another place, the rule finds no \
          value."
         => "Write [the part](rule-details.md#parts) with its place. `header:NAME` finds the same \
-            keys and orders as a bare `NAME`.";
+            values as a bare `NAME`.";
     BudgetMinimumLowered = ("budget-minimum-lowered", Warning):
         "A rule's retry budget allows 10 retries a second by default. If you write the budget \
          without `min_per_s`, it allows only 1, and one client can use that up."
@@ -254,15 +254,14 @@ lints! {
             token. Envoy's log has the reason of each failed call.";
     DrainingUnguarded = ("draining-unguarded", Error):
         "After a change, Envoy serves open connections with the old listener until its drain time \
-         ends. If that listener does not run the filter, a retry on such a connection is charged \
-         again."
+         ends. If that listener does not run the filter, a retry on such a connection runs again."
         => concat!("Wait for the drain, and check again. It takes 60 s in Envoy Gateway and 45 s \
                     in Istio. Otherwise it takes `--drain-time-s`, which is 600 s by default. To \
                     end it sooner, ",
          drain_and_restart!(), ".");
     RouteWithoutFilter = ("route-without-filter", Error):
         "The control plane has got a route or a listener for a guarded path after you printed the \
-         manifests. The filter does not run there, so a retry is charged again."
+         manifests. The filter does not run there, so a retry runs again."
         => "Print both stages again with `--envoy`, and apply them. If the route should be \
             unguarded, narrow the rule's paths or hosts.";
     ConfigurationDiffers = ("configuration-differs", Note):
@@ -319,7 +318,7 @@ lints! {
             this finding if the filter never changes what the finding names, or if a later filter \
             always clears the route.";
     UpgradeSkipsFilter = ("upgrade-skips-filter", Error):
-        "An upgrade with its own `filters` does not pass `http_filters`. A payment with an \
+        "An upgrade with its own `filters` does not pass `http_filters`. A request with an \
          `Upgrade` header is unguarded, so its retries run again."
         => "Remove `filters` from the item of `upgrade_configs`. Or set `enabled: false` there, \
             and enable the upgrade only in the `upgrade_configs` of unguarded routes.";
@@ -337,7 +336,7 @@ lints! {
     ScriptMayChangePath = ("script-may-change-path", Warning):
         "A script before Latchkey computes a header's name, or has code in another file. If it \
          writes `:path` or `:method`, the rules see another request than the client sent, and \
-         payments can pass unguarded."
+         requests can pass unguarded."
         => "Spell out the header's name in the script, or begin it with fixed text, as in `\"x-\" \
             .. name`. If the script does change paths, give the rules the paths as they are after \
             the script.";
@@ -406,8 +405,8 @@ lints! {
          `latchkey envoy-config --for istio-sidecar --envoy` prints one.";
     ClusterUpdateCuts = ("cluster-update-cuts", Warning):
         "Envoy ends the filter's direct calls when CDS replaces their cluster, for example for a \
-         new backend or a traffic policy. Your service has then charged, but the outcome is \
-         unknown and the key is stuck."
+         new backend or a traffic policy. Your service may then have done the work, but the \
+         outcome is unknown and the key is stuck."
         => "Execute through an internal listener, whose requests survive that. Under Envoy Gateway \
             and Istio, follow [Change the mode](platforms.md#change-the-mode).";
     ClusterSkipsFilters = ("cluster-skips-filters", Warning):
@@ -555,19 +554,19 @@ lints! {
     RefusedStreamTrusted = ("refused-stream-trusted", Note):
         "A refused HTTP/2 stream counts as not sent, so its request runs again. HAProxy also \
          refuses a stream after it has passed the request on, if your service then dies. That \
-         payment can run twice."
+         request can run twice."
         => "If the cluster leads to HAProxy, [call it over \
          HTTP/1.1](guarantees.md#haproxy-and-http2). Otherwise you do not need to change \
          anything.";
     InnerFilterRunsAgain = ("inner-filter-runs-again", Warning):
         "After a failed connection, Latchkey calls again, and each call passes the internal \
-         listener's filters. It cannot see whether such a filter has already moved money."
-        => "If the filter moves money, let it add `Idempotency-Outcome: ambiguous` to a 503, which \
-            holds the key. Otherwise put it before the Latchkey filter, where it runs once for \
-            each request.";
+         listener's filters. It cannot see whether such a filter has already had an effect."
+        => "If the filter has side effects, let it add `Idempotency-Outcome: ambiguous` to a 503, \
+            which holds the key. Otherwise put it before the Latchkey filter, where it runs once \
+            for each request.";
     UnkeyedRetries = ("unkeyed-retries", Note):
         "The rule has `\"unkeyed_retries\": \"keep\"`, and Envoy can repeat a request that the \
-         service has got. A request without a key can then pay twice."
+         service has got. A request without a key can then run twice."
         => "Retry only on `connect-failure,refused-stream,reset-before-request`, or set \
             `\"unkeyed_retries\": \"strip\"`. `refused-stream` is [not safe towards \
             HAProxy](guarantees.md#haproxy-and-http2).";
@@ -582,7 +581,7 @@ lints! {
         "Envoy would follow the service's redirect with another request under the same claim."
         => "Give guarded requests a route without `internal_redirect_policy`.";
     ObservedRetries = ("observed-retries", Warning):
-        "An observing rule leaves Envoy's retries on. Envoy can send a payment to your service \
+        "An observing rule leaves Envoy's retries on. Envoy can send a request to your service \
          twice, although the client sent it once."
         => "Limit `retry_on` to `connect-failure,refused-stream,reset-before-request`, and do not \
             hedge. Or switch the rule to enforce, which turns off Envoy's retries for guarded \
@@ -608,19 +607,19 @@ lints! {
         => "Set this timeout of the internal route to `0s`. The rule's `execute.timeout_ms` ends \
             the attempt.";
     RuleTimeoutBelowRoute = ("rule-timeout-below-route", Warning):
-        "The rule's timeout replaces that of the route. A payment that takes longer gets an error, \
+        "The rule's timeout replaces that of the route. A request that takes longer gets an error, \
          although its route would have waited."
         => "Raise the rule's `execute.timeout_ms`. Or remove that field, and run `latchkey \
             envoy-config --into` again, which takes the route's `timeout`.";
     AttachedTimeoutDefault = ("attached-timeout-default", Warning):
         "An attached attempt ends with its route's timeout, which is 15 s by default. A slower \
-         payment has an unknown outcome."
-        => "Set the route's `timeout` above the time of your slowest payment.";
+         request has an unknown outcome."
+        => "Set the route's `timeout` above the time of your slowest request.";
     AttachedTimeoutMissing = ("attached-timeout-missing", Warning):
         "Latchkey turns `per_try_timeout` off for an attached attempt, because Envoy could \
          otherwise hedge it. This route has no other deadline, so a frozen service keeps its \
          clients waiting."
-        => "Set the route's `timeout` above the time of your slowest payment.";
+        => "Set the route's `timeout` above the time of your slowest request.";
     ListeningCutShort = ("listening-cut-short", Note):
         "After a timeout, the gateway listens for a late answer. Envoy would end that call early, \
          so the outcome would stay unknown."
@@ -773,7 +772,7 @@ lints! {
         => "Switch all gateways soon after each other. See [Observe, then enforce](observe.md).";
     ValueUnreadable = ("value-unreadable", Warning):
         "The check needs this value, and cannot read it. It can miss a mistake, such as a timeout \
-         that ends a payment too early."
+         that ends a request too early."
         => "If the file is a template, check what it renders, or the running Envoy. Otherwise \
             correct the value.";
     NotJudged = ("not-judged", Note):

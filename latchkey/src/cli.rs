@@ -68,11 +68,11 @@ pub enum Command {
     #[command(after_long_help = envoy_config::HELP)]
     EnvoyConfig(Box<envoy_config::EnvoyConfigArguments>),
 
-    /// Test your service's endpoint for `on_ambiguous: ask`, with real payments
+    /// Test your service's endpoint for `on_ambiguous: ask`, with real requests
     ///
     /// Run it before a rule has `on_ambiguous: ask`. The command acts as the gateway and the server, so
     /// it needs neither. It sends your sample request several times, and asks about it before, during
-    /// and after the payment. It says how many payments it will make, and asks for confirmation.
+    /// and after its run. It says how many requests will take effect, and asks for confirmation.
     #[command(after_long_help = ask_test::HELP)]
     AskTest(Box<ask_test::AskTestArguments>),
 

@@ -28,7 +28,7 @@ pub struct OrderArguments {
     /// cookie:sessionid. Only a caller with the same value gets a replay. Repeatable
     #[arg(long, value_name = "PART", group = "client", conflicts_with = "config")]
     credential: Vec<String>,
-    /// After the store has lost keys: reject payments until an operator has looked, or continue and let their
+    /// After the store has lost keys: reject requests until an operator has looked, or continue and let their
     /// retries run again. Without --path, it changes all rules
     #[arg(long, value_name = "CHOICE", value_parser = ["reject", "continue"], conflicts_with = "config")]
     on_store_loss: Option<String>,

@@ -2,9 +2,12 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::Write as _;
+use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+
+use latchkey_core::http::problem::Kind;
 
 const ENVOY: &str = r#"# Our gateway
 static_resources:
@@ -549,4 +552,67 @@ fn a_configuration_can_go_back_to_the_last_versions_filter() {
     fs::write(folder.path("latchkey_plugin.wasm"), [&filter[..], b"older"].concat()).unwrap();
     folder.succeed("--into envoy.yaml --filter latchkey_plugin.wasm --write");
     assert_eq!(loaded_filter(&folder), "latchkey_plugin.wasm");
+}
+
+/// The sentences of `text` that speak of payments, or of orders without naming `once_per`.
+fn sentences_about_payments(text: &str) -> Vec<&str> {
+    const BEGINNINGS: [&str; 8] =
+        ["pay", "paid", "charg", "provider", "customer", "card", "money", "order"];
+    let is_about_payments = |word: &str| {
+        let word = word.to_lowercase();
+        word != "payload" && BEGINNINGS.iter().any(|beginning| word.starts_with(beginning))
+    };
+
+    let mut sentences = Vec::new();
+    for sentence in text.lines().flat_map(|line| line.split(". ")) {
+        // `--pay` is a released flag of `ask-test`.
+        let words = sentence.split(' ').filter(|word| *word != "--pay");
+        let mut words = words.flat_map(|word| word.split(|letter: char| !letter.is_alphabetic()));
+        if !sentence.contains("once_per") && words.any(is_about_payments) {
+            sentences.push(sentence);
+        }
+    }
+    sentences
+}
+
+#[test]
+fn a_rule_for_issues_reads_nothing_about_payments_on_its_way_to_production() {
+    let folder = Folder::new();
+    fs::write(folder.path("envoy.yaml"), ENVOY.replace("payments", "tracker")).unwrap();
+    let latchkey = |line: &str, code: i32| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_latchkey"));
+        command.args(line.split(' ')).current_dir(folder.0.path()).env_clear();
+        let run = run(command.env("HOME", folder.0.path()));
+
+        let printed = format!("{}{}", run.stdout, run.stderr);
+        assert_eq!(run.code, Some(code), "{line}: {printed}");
+        assert_eq!(sentences_about_payments(&printed), [""; 0], "{line}");
+        run.stdout
+    };
+
+    latchkey("envoy-config --into envoy.yaml --path /issues --client-fixed api --write", 0);
+    latchkey("check --envoy envoy.yaml", 0);
+
+    // This server hangs up, so the checklist also prints its remedies.
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = server.local_addr().unwrap();
+    std::thread::spawn(move || server.incoming().for_each(drop));
+    let checklist = latchkey(&format!("check --production --server http://{address}"), 1);
+
+    let item_lines = checklist.lines().filter(|line| {
+        ["ok ", "FAIL ", "UNKNOWN ", "question "].iter().any(|result| line.starts_with(result))
+    });
+    let items: Vec<_> = item_lines.filter_map(|line| line.split_whitespace().nth(1)).collect();
+    assert!(items.contains(&"statuses") && items.contains(&"on-call"), "{checklist}");
+    for item in items {
+        latchkey(&format!("explain {item}"), 0);
+    }
+
+    for error in Kind::ALL {
+        if !matches!(error, Kind::OrderMissing | Kind::OrderCompleted | Kind::MayHavePaid) {
+            latchkey(&format!("explain {}", error.slug()), 0);
+        }
+    }
+
+    latchkey("envoy-config --into envoy.yaml --remove --write", 0);
 }

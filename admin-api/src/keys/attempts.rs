@@ -79,7 +79,7 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
         }
         State::Retryable { last_status, .. } => (What::Retryable, status_text(*last_status)),
         State::Held { .. } if !record.may_have_acted() => {
-            (What::Held, "Its retry did not run, because its order has another key.".to_owned())
+            (What::Held, "Its retry did not run, because its label has another key.".to_owned())
         }
         State::Held { last_status, lost_lease } => {
             let why = if *lost_lease { "Its lease was lost." } else { "Its outcome is unknown." };

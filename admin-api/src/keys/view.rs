@@ -133,7 +133,7 @@ impl<'a> View<'a> {
             ),
             // No attempt has had an effect, so the key can only be held for its order's other keys.
             (_, Some(_)) if !record.may_have_acted() => Some(
-                "No attempt has had an effect, but the key did not run again, because its order \
+                "No attempt has had an effect, but the key did not run again, because its label \
                  has another key."
                     .to_owned(),
             ),

@@ -45,7 +45,7 @@ impl DuplicateCause {
             Self::GatewayLost => "Retried after its gateway was lost",
             Self::LateResponse => "An earlier attempt responded late",
             Self::LateDone => "The service said done after another decision",
-            Self::OrderPaidTwice => "Another key has the same order",
+            Self::OrderPaidTwice => "Another key has the same label or order",
             Self::Contradiction => "The service contradicted the result",
             Self::DataLoss => "The store lost the key",
             Self::Release => "Retried after a release",
@@ -119,6 +119,15 @@ impl DuplicateEntry {
             _ if self.is_single_request() => "A session's request may have paid",
             _ => self.cause.text(DuplicateCause::label),
         }
+    }
+
+    /// The cause in a CSV file or a pipe, where scripts look for the words of earlier releases.
+    #[must_use]
+    pub fn cause_for_scripts(&self) -> &'static str {
+        if self.cause == DuplicateCause::OrderPaidTwice && !self.observed {
+            return "Another key has the same order";
+        }
+        self.cause_label()
     }
 }
 

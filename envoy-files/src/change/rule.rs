@@ -228,8 +228,8 @@ impl RuleChange<'_, '_> {
             && outcomes[0].checksum() != outcomes[1].checksum()
         {
             let what = "stored responses keep the meaning that the old `outcomes` gave them";
-            let instead =
-                "no change. If the old rule took a decline for a payment, reopen that order";
+            let instead = "no change. Under `once_per`, reopen each order whose decline the old \
+                           rule took for a success";
             self.add(Lint::KeysKeepOldTerms, &format!("rules[{to}].outcomes"), what, instead);
         }
 

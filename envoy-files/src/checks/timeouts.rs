@@ -73,7 +73,7 @@ fn check_attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
                 Lint::AttachedTimeoutDefault,
                 place,
                 what,
-                "timeout: 30s, or as long as a payment can take",
+                "timeout: 30s, or as long as a request can take",
             );
         } else if let Some(lost) = lost_deadline(case, route) {
             let time = seconds(lost.ms);
@@ -81,7 +81,7 @@ fn check_attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
                 "the `per_try_timeout` of {time} does not end attempts of the rule `{}`",
                 rule.name
             );
-            let instead = format!("timeout: {time}, or as long as a payment can take");
+            let instead = format!("timeout: {time}, or as long as a request can take");
             let place = case.place(&route.node.path_of("route.timeout"));
             found.add(Lint::AttachedTimeoutMissing, place, what, instead);
         }

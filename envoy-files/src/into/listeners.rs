@@ -40,7 +40,7 @@ pub(super) fn plan<'a>(
     plan.has_several_chains = targets.len() > 1;
     let listener = |target: &Target<'_>| target.manager.listener.path().to_owned();
     if targets.iter().any(|target| listener(target) != listener(&targets[0])) {
-        plan.other_way_out = ". If this listener gets no payments, name another with `--listener`";
+        plan.other_way_out = ". If this listener needs no guard, name another with `--listener`";
     }
 
     // These filters stay as they are, and keep the internal listeners that they call.

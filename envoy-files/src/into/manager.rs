@@ -372,7 +372,7 @@ fn fit_timeout(
     if route_ms == NO_TIMEOUT_MS {
         plan.explain(format!(
             "The route in {} has no timeout, but the rule `{}` needs one, and waits {rule_ms} ms. \
-             If a payment can take longer, raise the rule's `execute.timeout_ms`.",
+             If a request can take longer, raise the rule's `execute.timeout_ms`.",
             target.line(&route.node.path_of("route.timeout")),
             rule.name
         ));

@@ -75,7 +75,7 @@ pub fn remove(
 fn consequences(old: &Source, new: &Source) -> Vec<String> {
     let mut reasons = vec![
         "Once Envoy runs without Latchkey, every retry runs again, also that of a finished \
-         payment. Before you deploy, follow docs/removing.md."
+         request. Before you deploy, follow docs/removing.md."
             .to_owned(),
     ];
     let [before, after] =
@@ -83,8 +83,8 @@ fn consequences(old: &Source, new: &Source) -> Vec<String> {
     let has = |words: [&str; 2]| words.iter().any(|word| after.contains(word));
     if has(["retry_policy", "retrypolicy"]) || has(["hedge_policy", "hedgepolicy"]) {
         reasons.push(
-            "Your retry policies apply to payments again. Take them off those routes, or Envoy \
-             itself can pay twice."
+            "Your retry policies apply to guarded routes again. Take them off those routes, or \
+             Envoy itself can run a request twice."
                 .to_owned(),
         );
     }

@@ -97,9 +97,9 @@ struct TemplateValues<'a> {
     surroundings: Surroundings,
 }
 
-const PREFER_SIDECAR: &str = "if your service has a sidecar, use --for istio-sidecar instead. Only the last proxy \
-    knows whether a request has reached the service. Behind a guarded gateway, each payment that arrives while the \
-    service restarts becomes a stuck key";
+const PREFER_SIDECAR: &str = "if your service has a sidecar, use --for istio-sidecar instead. Only \
+    the last proxy knows whether a request has reached the service. Behind a guarded gateway, each \
+    request that arrives while the service restarts becomes a stuck key";
 
 const SIDECAR_REPLACES: &str = "only one Sidecar applies to a pod. If the pod, its namespace or \
                                 the mesh has one, copy its `egress` and `outboundTrafficPolicy` \

@@ -89,7 +89,7 @@ impl Item {
             },
             Self::Orders => Texts {
                 requirement: "No rule takes a session for an order. A rule needs no order, but \
-                              each new key is then a new payment.",
+                              each new key is then a new request.",
                 remedy: Remedy::Steps(
                     "Run `latchkey check --envoy FILE` with any --against or --resources, and \
                      follow [its advice](orders.md).",
@@ -106,7 +106,7 @@ impl Item {
                 requirement: "Under 5 % of the last hour's requests ended without a result, and \
                               Envoy ends none before its rule's timeout.",
                 remedy: Remedy::ChangeRules(
-                    "Make a payment, and look for crashes in your service's log. If the service is \
+                    "Send a request, and look for crashes in your service's log. If the service is \
                      only [slow](timeouts.md), give the rule a higher `\"execute\": { \
                      \"timeout_ms\": MS }` in rules.json.",
                 ),
@@ -143,7 +143,7 @@ impl Item {
             },
             Self::TwoServers => Texts {
                 requirement: "Two servers run, and Envoy can use both. Without a server, new \
-                              payments get 503.",
+                              requests get 503.",
                 remedy: Remedy::Steps(
                     "[Start a second server](server-details.md#several-servers) from the first \
                      one's server.toml, server.env and server.store, and name both: `latchkey \
@@ -171,10 +171,10 @@ impl Item {
             },
             Self::StoreLoss => Texts {
                 requirement: "Each rule says what happens after the store has lost keys: `reject` \
-                              stops payments until you have looked, and `continue` lets retries \
+                              stops requests until you have looked, and `continue` lets retries \
                               run again.",
                 remedy: Remedy::ChangeRules(
-                    "To stop payments after a loss, give the rule `\"on_store_loss\": \"reject\"` \
+                    "To stop requests after a loss, give the rule `\"on_store_loss\": \"reject\"` \
                      in rules.json.",
                 ),
             },
@@ -188,7 +188,7 @@ impl Item {
             },
             Self::Access => Texts {
                 requirement: "Gateways need a token or a certificate, and use TLS between \
-                              machines. Whoever gets in can make a payment run again. \
+                              machines. Whoever gets in can make a request run again. \
                               [Security](security.md#before-production) has further steps.",
                 remedy: Remedy::Steps(
                     "For a token, run `latchkey init --store URL`. For TLS, read \
@@ -214,7 +214,7 @@ impl Item {
                               Fewer than ten such requests never fail.",
                 remedy: Remedy::Steps(
                     "`latchkey conflicts` names the clients that do not [keep their \
-                     key](clients.md). Their requests count for an hour. Make a payment through \
+                     key](clients.md). Their requests count for an hour. Send a request through \
                      each idle rule.",
                 ),
             },
@@ -233,7 +233,7 @@ impl Item {
                 requirement: "An operator can sign in, and decide a stuck key.",
                 remedy: Remedy::Steps(
                     "Run `latchkey token create --role operator --name NAME` for whoever is on \
-                     call. They must be able to search your provider's records.",
+                     call. They must be able to search your service's records.",
                 ),
             },
             Self::Enforced => Texts {
@@ -244,10 +244,10 @@ impl Item {
                 ),
             },
             Self::Statuses => Texts {
-                requirement: "Does your service answer a declined card with an error, or does your \
-                              rule name the decline?",
+                requirement: "Does your service refuse requests with an error status, or does your \
+                              rule name its refusals?",
                 remedy: Remedy::ChangeRules(
-                    "If a decline has a 2xx status, [name it](outcomes.md) in your rule in \
+                    "If a refusal has a 2xx status, [name it](outcomes.md) in your rule in \
                      rules.json: `\"outcomes\": { \"declined\": [{ \"status\": STATUS, \
                      \"body:FIELD\": \"VALUE\" }] }`.",
                 ),
@@ -257,18 +257,18 @@ impl Item {
                               that Envoy calls HAProxy only over HTTP/1.1?",
                 remedy: Remedy::ChangeRules(
                     "[Turn such retries off](service-details.md#behind-another-proxy). Over \
-                     HTTP/2, HAProxy can report a charge as not sent, so give its cluster \
-                     HTTP/1.1 \
-                     ([docs/guarantees.md#haproxy-and-http2](guarantees.md#haproxy-and-http2)). \
-                     If Caddy or Traefik calls a service that does not remove duplicates, give \
-                     the rule `\"key\": { \"upstream\": \"operation\" }` in rules.json.",
+                     HTTP/2, HAProxy can report a request that ran as not sent, so give its \
+                     cluster HTTP/1.1 \
+                     ([docs/guarantees.md#haproxy-and-http2](guarantees.md#haproxy-and-http2)). If \
+                     Caddy or Traefik calls a service that does not remove duplicates, give the \
+                     rule `\"key\": { \"upstream\": \"operation\" }` in rules.json.",
                 ),
             },
             Self::Drain => Texts {
                 requirement: "Do you drain Envoy before you stop it?",
                 remedy: Remedy::Steps(
                     "Stop it with `latchkey drain --envoy URL --stop` \
-                     ([docs/upgrading.md#the-drain](upgrading.md#the-drain)). Each payment that \
+                     ([docs/upgrading.md#the-drain](upgrading.md#the-drain)). Each request that \
                      Envoy cuts off has an unknown outcome.",
                 ),
             },

@@ -36,10 +36,9 @@ pub(super) const fn result(outcome: OperationOutcome) -> (&'static str, &'static
             "The key has changed since you saw it, so your decision was not applied.",
             "Look at the key again, and decide anew.",
         ),
-        Is::NotFound => (
-            "The key does not exist, or has expired.",
-            "Try its order's number with `latchkey keys show`.",
-        ),
+        Is::NotFound => {
+            ("The key does not exist, or has expired.", "Try its label with `latchkey keys show`.")
+        }
         Is::NeedsApproval => (
             "The rule asks for a second person. Nothing was changed yet.",
             "Ask another operator to make the same decision.",

@@ -20,16 +20,15 @@ pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
             "Read the answer on the key's page, and resolve the key with the true status.",
         ],
         DoubtKind::OtherKeySucceeded => [
-            "The same client has paid this order with another key.",
-            "A release, and resolving as paid.",
-            "Find out whether the order was paid once or twice.",
+            "Another key of this client has succeeded with the same label or order.",
+            "A release, and resolving as succeeded.",
+            "Find out whether the request ran once or twice.",
         ],
         DoubtKind::OtherKeyOpen => [
-            "The order has another key, which is running or has an unknown outcome.",
-            "A release, and resolving as paid. A key that only waits for a retry speaks against a \
-             release.",
-            "Look up each key's upstream key at your provider. Resolve the extra key as failed \
-             first.",
+            "Another key with the same label or order is running, or has an unknown outcome.",
+            "A release, and resolving as succeeded. A key that only waits for a retry speaks \
+             against a release.",
+            "Look up each key's request in your service. Resolve the extra key as failed first.",
         ],
         DoubtKind::OrderPaid => [
             "A try has paid this [order](orders.md).",
@@ -51,7 +50,7 @@ pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
         DoubtKind::CannotCheck => [
             "The store did not return the other keys, or the client has more than 16 with this \
              label. For a file that does not name the client, the keys of all clients count.",
-            "A release, and resolving as paid.",
+            "A release, and resolving as succeeded.",
             "Try again. If labels repeat on purpose, [say so](doubts.md#labels-that-repeat).",
         ],
     }

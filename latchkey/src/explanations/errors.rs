@@ -16,21 +16,22 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         ),
         Kind::KeyReused => (
             "422",
-            "The key belongs to [a different request](keys.md#what-makes-a-request-the-same), or \
-             to another order.",
+            "The key belongs to [a different request](keys.md#what-makes-a-request-the-same). \
+             Under `once_per`, it can also belong to another order.",
         ),
         Kind::RequestInProgress => (
             "409",
-            "An earlier attempt or another request for [the same order](orders.md) is running, or \
-             Latchkey is [asking the service](asking.md) about it. Under \
-             [`one_at_a_time`](sessions.md), this error is not retryable, because the retry could \
-             pay again.",
+            "An earlier attempt is running, or Latchkey is [asking the service](asking.md) about \
+             it. Under [`once_per`](orders.md), that can be another request for the same order. \
+             Under [`one_at_a_time`](sessions.md), this error is not retryable, because the \
+             request could then run twice.",
         ),
         Kind::OutcomeUnknown => (
             "409, 502, 504",
-            "The request, or another one for the same order, may have run. The 502 or 504 is \
-             retryable under [`ask` and `reexecute`](doubts.md#unknown-outcomes), and the 504 also \
-             while the gateway listens for a late answer. The 409 means that a person must decide.",
+            "The request may have run. Under `once_per`, that can be another request for the same \
+             order. The 502 or 504 is retryable under [`ask` and \
+             `reexecute`](doubts.md#unknown-outcomes), and the 504 also while the gateway listens \
+             for a late answer. The 409 means that a person must decide.",
         ),
         Kind::ReplayUnavailable => (
             "409",
@@ -58,8 +59,8 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         }
         Kind::RetryLater => (
             "503",
-            "The retry came before the time that the service asked for, or the order has had many \
-             tries.",
+            "The retry came before the time that the service asked for. Under `once_per`, it can \
+             also mean that the order has had many tries.",
         ),
         Kind::AttemptsExhausted => (
             "409",

@@ -12,13 +12,13 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::SuspectedDuplicates => (
             "A request may have run twice, or your service has contradicted itself.",
-            "Look up each entry of `latchkey duplicates` at your provider, and [mark it as \
+            "Look up each entry of `latchkey duplicates` in your service, and [mark it as \
              checked](duplicates.md).",
         ),
         FindingKind::Outage => (
             "At least ten of a rule's attempts fail, and at least half, and retries do not make up \
              for that.",
-            "Repair the service. The finding ends once payments succeed again.",
+            "Repair the service. The finding ends once requests succeed again.",
         ),
         FindingKind::Unavailable => (
             "This server cannot write to the store. Or gateways have reported requests that could \
@@ -27,16 +27,16 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "Check the store, the network and the gateway's token.",
         ),
         FindingKind::Errors => (
-            "[Payments fail](status.md#payments-that-stop-succeeding). The finding names the \
+            "[Requests fail](status.md#payments-that-stop-succeeding). The finding names the \
             leading error, and a client that has most of the failures.",
-            "Follow the remedy of that error. The finding ends when the payments succeed again, or \
+            "Follow the remedy of that error. The finding ends when the requests succeed again, or \
              no longer come.",
         ),
         FindingKind::Unguarded => (
             "[Misses](status.md#missed-requests) have taken the place of a rule's guarded \
              requests. The finding names the reason and the path.",
-            "Let the rule guard these requests, if they are payments. The finding also ends when \
-             they do.",
+            "Let the rule guard these requests, unless they are safe to repeat. The finding also \
+             ends when they stop.",
         ),
         FindingKind::StoreAtRisk => (
             "Redis may evict keys, or Latchkey [may not read its \
@@ -66,7 +66,8 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
              leave that list.",
         ),
         FindingKind::StoredErrors => (
-            "Many clients have got [one stored error](stored-errors.md) that is no decline.",
+            "Many clients have got [one stored error](stored-errors.md) that does not count as \
+             `declined`.",
             "If these requests did nothing, let them run again. Otherwise the finding ends after \
              an hour.",
         ),
@@ -93,7 +94,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::Idle => (
             "A note: no request was guarded lately.",
-            "If you expected payments, look at the missed requests.",
+            "If you expected some, look at the missed requests.",
         ),
         FindingKind::Observing => (
             "A note: a rule only observes, so it stops nothing.",

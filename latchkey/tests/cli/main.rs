@@ -329,6 +329,8 @@ fn stats_shows_request_outcomes() {
     assert!(heads.join(" ").starts_with(released), "{told}");
     let shown = world.shown_at_terminal(&["stats"]);
     assert!(shown.contains(" SUCCEEDED ") && !shown.contains("MISMATCHES"), "{shown}");
+    assert!(shown.contains("The last 15 minutes") && shown.contains("Keys now"), "{shown}");
+    assert!(!told.contains("The last") && !told.contains("Keys now"), "{told}");
     assert!(told.contains("\nsuspected duplicates, ever  0\n"), "{told}");
     let none = world.run(&["stats", "--rule", "another"]).ok();
     assert!(none.err.contains("No requests in the last 15 minutes"), "{none:?}");

@@ -22,7 +22,7 @@ fn an_outage_its_rejections_and_the_clients_report_are_shown() {
         Some(world.run(&["outages"]).ok().out).filter(|out| out.contains("12 keys need a decision"))
     });
     assert!(
-        outages.contains("The service failed 12 requests") && !outages.contains('\u{1b}'),
+        outages.contains("Your service failed 12 requests") && !outages.contains('\u{1b}'),
         "{outages}"
     );
     assert_eq!(world.json(&["conflicts"])["clients"][0]["held"], 3);

@@ -85,7 +85,7 @@ fn resolving_keys_that_wait_for_a_retry_warns_and_names_them() {
     world.run(&[&["keys", "release"][..], &names, &WHY].concat()).ok();
     let resolved =
         world.run(&[&["keys", "resolve", "--status", "200"][..], &names, &WHY].concat()).ok();
-    assert!(resolved.err.contains("may never have been paid"), "{resolved:?}");
+    assert!(resolved.err.contains("may never have run"), "{resolved:?}");
     assert!(names.iter().all(|name| resolved.out.contains(name)), "{resolved:?}");
 }
 

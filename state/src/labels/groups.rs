@@ -180,7 +180,11 @@ impl LabelGroups {
         if added > 0 {
             self.paid_twice.fetch_add(added, Ordering::Relaxed);
             let Subject { rule, request_id, .. } = &record.subject;
-            warn!(rule, request_id, "two keys have paid one order. See `latchkey duplicates`");
+            warn!(
+                rule,
+                request_id,
+                "two keys with one label or order have succeeded. See `latchkey duplicates`"
+            );
         }
         Ok(())
     }

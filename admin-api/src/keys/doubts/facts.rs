@@ -16,13 +16,16 @@ use latchkey_core::time::StoreTime;
 use crate::time_text;
 
 /// The only doubt that may go away when you try again.
-pub(crate) const OTHER_KEYS_UNREADABLE: &str = "Latchkey cannot check whether another key has paid \
-    this order, because the store did not return the other keys. Try again.";
+pub(crate) const OTHER_KEYS_UNREADABLE: &str = "Latchkey cannot check whether the request has \
+    succeeded with another key, because the store did not return the other keys. Try again.";
 
 /// Converts a doubt of `core` about the key with this `record` into the API's doubt: its kind, its
 /// sentences, and the other key that it is about, if any.
 pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
     let order = &record.subject.label;
+    // Any API can have labels, and only some have orders.
+    let named = format!("{} {order}", if record.is_order() { "Order" } else { "The label" });
+
     let (kind, fact, other) = match doubt {
         doubt::Doubt::StillWorking { until } => {
             let cause = why_it_may_run(record, *until);
@@ -34,7 +37,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             (DoubtKind::StillWorking, fact, None)
         }
         doubt::Doubt::ServiceSaidDone => {
-            let fact = "The service has answered that this request is done, so it may have paid. \
+            let fact = "The service has answered that this request is done. \
                         Its answer is in the key's history.";
             (DoubtKind::ServiceSaidDone, fact.to_owned(), None)
         }
@@ -52,18 +55,18 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
         }
         doubt::Doubt::OtherKeySucceeded(other) => {
             let fact = if other.is_same_rule {
-                format!("Order {order} was paid with another key at {}.", time(other.at))
+                format!("{named} has succeeded with another key at {}.", time(other.at))
             } else {
                 format!(
-                    "Order {order} succeeded under another rule at {}. If one of the rules is for \
-                     refunds, it needs `label_repeats`.",
+                    "{named} has succeeded under another rule at {}. If one of the rules is for \
+                     another operation, such as a refund, it needs `label_repeats`.",
                     time(other.at)
                 )
             };
             (DoubtKind::OtherKeySucceeded, fact, Some(other))
         }
         doubt::Doubt::OtherKeyOpen(other) => {
-            let fact = format!("Order {order} has {}, which {}.", whose(other), standing(other));
+            let fact = format!("{named} has {}, which {}.", whose(other), standing(other));
             (DoubtKind::OtherKeyOpen, fact, Some(other))
         }
         doubt::Doubt::LineFitsOtherKey(other) => {
@@ -117,9 +120,9 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
                 Gap::TooManyKeys | Gap::OtherClients | Gap::Unreadable => String::new(),
             };
             let fact = format!(
-                "Latchkey cannot check whether another key has paid this order, because more than \
-                 {KEYS_MAX} keys have its name.{successes} If labels repeat on purpose, set \
-                 `label_repeats` in the rule."
+                "Latchkey cannot check whether the request has succeeded with another key, because \
+                 more than {KEYS_MAX} keys have its name.{successes} If labels repeat on purpose, \
+                 set `label_repeats` in the rule."
             );
             (DoubtKind::CannotCheck, fact, None)
         }

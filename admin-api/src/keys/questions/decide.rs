@@ -243,7 +243,7 @@ fn next_after(operated: &Operated) -> Next {
                 operated.doubts.iter().map(|doubt| doubt.fact.as_str()).collect();
             if facts == [OTHER_KEYS_UNREADABLE] {
                 return Next::AskAgain(
-                    "The store did not return the order's other keys.".to_owned(),
+                    "The store did not return the other keys with its label.".to_owned(),
                 );
             }
             Next::LeaveToPerson(format!(

@@ -21,8 +21,8 @@ use crate::questions::history::AskedAttempt;
 const DECIDED_OTHERWISE: &str = "The request may have run twice, because the key was released, \
     deleted or resolved as failed before this answer came.";
 
-const PAID_TWICE: &str =
-    "The order may have been paid twice, because another key has paid it too, or is running.";
+const PAID_TWICE: &str = "The request may have run twice, because another key with its label has \
+    succeeded too, or is running.";
 
 /// Stores the success in the key's record, and then checks whether another key with its label has
 /// paid too. Returns a warning for operators if it is a suspected duplicate, and otherwise `None`.

@@ -50,21 +50,21 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
         statistic: Statistic::Mismatches,
         kind: Kind::KeyReused,
         cause: "You used one key for different requests.",
-        fix: "Make a new key for each operation, such as a UUID, and store it with the order. Send \
-            the same bytes in each retry, without a new timestamp.",
+        fix: "Make a new key for each operation, such as a UUID, and store it with that operation. \
+            Send the same bytes in each retry, without a new timestamp.",
     },
     Cause {
         statistic: Statistic::Conflicts,
         kind: Kind::RequestInProgress,
         cause: "You sent a request again while its first attempt was still running.",
-        fix: "Raise your timeout, and let only one worker send an order. If this error is \
+        fix: "Raise your timeout, and let only one worker send each request. If this error is \
             retryable, wait for `Retry-After`, then retry with the same key.",
     },
     Cause {
         statistic: Statistic::Held,
         kind: Kind::OutcomeUnknown,
         cause: "You retried a request whose result we do not know yet.",
-        fix: "Stop when `x-should-retry` is `false`, and ask us about the order. Keep its key, \
+        fix: "Stop when `x-should-retry` is `false`, and ask us about the request. Keep its key, \
             because a new key can run it twice.",
     },
     Cause {
@@ -72,7 +72,7 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
         kind: Kind::AttemptsExhausted,
         cause: "You retried a request that had used all its attempts.",
         fix: "Wait longer before each retry. Stop when `x-should-retry` is `false`, keep the key, \
-            and ask us about the order.",
+            and ask us about the request.",
     },
     Cause {
         statistic: Statistic::RetryLater,

@@ -89,7 +89,7 @@ async fn no_change_of_an_order_that_was_paid_is_made_without_its_override() {
         let doubt = page(&world).await["doubts"]["release"][0].take();
         assert_eq!(
             doubt["fact"],
-            "Order 1001 was paid with another key at 2027-01-15 08:00:00 UTC."
+            "The label 1001 has succeeded with another key at 2027-01-15 08:00:00 UTC."
         );
         assert_eq!(doubt["other_key"], identity("second").to_hex());
 

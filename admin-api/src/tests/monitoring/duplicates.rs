@@ -2,6 +2,7 @@
 
 use latchkey_api::access::Role;
 use latchkey_api::audit::{Action, AuditEntry};
+use latchkey_api::duplicates::DuplicateEntry;
 use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_core::operation::{
     Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
@@ -297,4 +298,24 @@ async fn invalid_days_are_rejected() {
             response.check(400, "bad-request");
         }
     }
+}
+
+#[tokio::test]
+async fn people_read_of_a_label_and_the_file_keeps_its_cause_for_scripts() {
+    let world = World::start().await;
+    for name in ["first", "second"] {
+        let mut claim = claim(name, OnAmbiguous::Hold, 1);
+        "Printer is broken".clone_into(&mut claim.subject.label);
+        let reply = world.filter(name, FilterEvent::Claim(claim.clone())).await;
+        let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
+        let ticket = claim.ticket(claimed);
+        world.filter(name, FilterEvent::Complete { ticket, outcome: outcome(name) }).await;
+        world.driver.bookkeeping().flush().await.unwrap();
+    }
+
+    let entry: DuplicateEntry =
+        serde_json::from_value(entries(&world, "").await.remove(0)).unwrap();
+    assert_eq!(entry.cause_label(), "Another key has the same label or order");
+    let causes = column(&world, "/duplicates/csv", "Cause").await;
+    assert_eq!(causes, ["Another key has the same order"]);
 }

@@ -203,7 +203,7 @@ async fn a_release_needs_a_time_that_is_surely_after_the_last_attempt() {
 async fn a_line_that_could_be_about_another_key_decides_nothing() {
     let another_client = Held("another client's key");
     check_all([
-        case("a deposit", "p1;A1;Paid", Held("paid with another key"))
+        case("a deposit", "p1;A1;Paid", Held("succeeded with another key"))
             .after(Before::OrderPaidWithAnotherKey),
         case("paid meanwhile", "p1;A1;Failed", Held("paid with another key"))
             .after(Before::OrderPaidWithAnotherKey),

@@ -288,7 +288,7 @@ async fn a_file_does_not_release_a_key_that_ran_again_or_whose_order_has_another
     assert_eq!(preview["changes"], 1, "{preview}");
     for note in [
         "Line 2: The line or its file is from",
-        "Line 3: Order 2 was paid with another key",
+        "Line 3: The label 2 has succeeded with another key",
         "Line 5: This is paid",
     ] {
         assert!(preview["notes"].to_string().contains(note), "{preview}");

@@ -16,7 +16,7 @@ pub struct Status {
     pub findings: Vec<Finding>,
     /// What needs nobody, such as an outage that has ended.
     pub notes: Vec<Finding>,
-    /// How many payments have succeeded lately, and when the last one did, in words.
+    /// How many requests have succeeded lately, and when the last one did, in words.
     #[serde(default)]
     pub evidence: String,
     /// One row for each rule.
@@ -36,7 +36,7 @@ pub struct Finding {
     /// The rule that it concerns. Empty if it concerns no single rule.
     #[serde(default)]
     pub rule: String,
-    /// Whether money may have moved twice, or payments are failing now.
+    /// Whether a request may have run twice, or requests are failing now.
     pub is_urgent: bool,
     /// What has happened, with times in UTC.
     pub text: String,
@@ -82,7 +82,7 @@ pub enum FindingKind {
     Gateways,
     /// Rules that only observe have seen requests run twice.
     ObservedDuplicates,
-    /// A rule's or a client's payments fail.
+    /// A rule's or a client's requests fail.
     Errors,
     /// Requests that pass unguarded have taken the place of guarded ones.
     Unguarded,

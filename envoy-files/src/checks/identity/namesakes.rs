@@ -108,7 +108,7 @@ fn check_gateways(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     };
 
     let place = case.place(case.guard.filter().node.path());
-    let instead = "`client.jwt_claim`. If only services pay, an AuthorizationPolicy that allows \
+    let instead = "`client.jwt_claim`. If only services call, an AuthorizationPolicy that allows \
                    only their `principals`";
     if let Some(gateway) = gateway {
         let what = format!(

@@ -266,7 +266,7 @@ fn check_hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findi
         let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
         for cluster in clusters.filter(|cluster| has_retry_policy(cluster)) {
             let what = "with this cluster's `retry_policy`, Envoy can try to hedge, which ends a \
-                        slow payment's call";
+                        slow request's call";
             let instead = format!("run `latchkey envoy-config --into` again. Then {RESTART}");
             found.add(Lint::RouteHedges, case.gateway.place(cluster.path(), None), what, instead);
         }
@@ -332,7 +332,7 @@ fn check_filter_repeats(
         || ["ExternalProcessor", "Wasm", "DynamicModuleFilter"].contains(&filter.kind);
     if may_act && !text.to_ascii_lowercase().contains(OUTCOME_HEADER) {
         let what = format!("`{}` can run five times for one request", filter.name());
-        let instead = "this filter before the Latchkey filter. If it moves money: \
+        let instead = "this filter before the Latchkey filter. If it has side effects: \
                        `Idempotency-Outcome: ambiguous` on a 503";
         found.add(Lint::InnerFilterRunsAgain, place(), what, instead);
     }

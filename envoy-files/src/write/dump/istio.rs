@@ -138,8 +138,8 @@ pub(super) fn finish(
 
     if gateway.cluster(question.state_cluster).is_none() {
         let reason = format!(
-            "this pod has no cluster for the servers, so payments would get 503. To mend that, \
-             {HIDDEN_SERVER}"
+            "this pod has no cluster for the servers, so guarded requests would get 503. To mend \
+             that, {HIDDEN_SERVER}"
         );
         if question.stage != Some(Stage::Prepare) {
             return Err(question.error(reason));
@@ -175,7 +175,7 @@ pub(super) fn finish(
     let has_other_port = cluster.is_some_and(|cluster| listener_leads_elsewhere(scope, cluster));
     if has_other_port && !gateway.guards().is_empty() {
         return Err(question.error(
-            "Latchkey guards another port of this pod, and these manifests would send its payments \
+            "Latchkey guards another port of this pod, and these manifests would send its requests \
              to the new port. To move the filter, delete stage 2 first".to_owned(),
         ));
     }

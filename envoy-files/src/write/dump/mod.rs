@@ -109,7 +109,7 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     let Trial { mut notes, rules, preview } = trial?;
     let Preview { refusals, warnings, differences } = preview;
     if !refusals.all().is_empty() {
-        let notes = vec!["printed nothing, because payments would not be safe".to_owned()];
+        let notes = vec!["printed nothing, because requests would not be safe".to_owned()];
         return Ok(Plan { site, rules, refusals, warnings, notes });
     }
 
@@ -164,8 +164,8 @@ fn finish(
     if question.stage == Some(Stage::Switch) || (is_update && needs_new_pod) {
         let page = if question.platform.is_istio() { "istio" } else { "envoy-gateway" };
         return Err(question.error(format!(
-            "{what}, so stage 2 would make payments fail. Finish stage 1, wait for the new pods, \
-             and read one of them. See docs/platforms.md#{page}"
+            "{what}, so stage 2 would make guarded requests fail. Finish stage 1, wait for the new \
+             pods, and read one of them. See docs/platforms.md#{page}"
         )));
     }
     if question.stage.is_none() && needs_new_pod {

@@ -22,9 +22,9 @@ use crate::write::site::{DirectCluster, Running};
 /// Settings of a connection manager that a direct call would miss, or make ineffective.
 const MANAGER: [&str; 3] = ["tracing", "scheme_header_transformation", "internal_address_config"];
 
-const THROUGH_LISTENER: &str = "payments execute through an internal listener, so that they \
-                                survive a change of their backends. Print and apply both stages \
-                                again when you add or remove a guarded route or a listener";
+const THROUGH_LISTENER: &str = "guarded requests execute through an internal listener, so that \
+                                they survive a change of their backends. Print and apply both \
+                                stages again when you add or remove a guarded route or a listener";
 
 /// How the rules execute if they leave that to us.
 pub(super) struct Way {
@@ -87,7 +87,7 @@ fn way(question: &Question<'_>, scope: &Scope<'_>, retries: &[Retries<'_>], call
     if let Calls::Direct { why } = calls
         && have_chosen_direct
     {
-        notes.push(format!("payments execute directly, because {why}"));
+        notes.push(format!("guarded requests execute directly, because {why}"));
     } else if rules.iter().any(|rule| rule.has_default_execute) {
         notes.push(THROUGH_LISTENER.to_owned());
     }

@@ -20,7 +20,7 @@ use crate::output::print_aside;
 /// Between two questions about one key.
 const PAUSE: Duration = Duration::from_millis(500);
 
-const NOT_FOUND: &str = "the endpoint has not found a payment";
+const NOT_FOUND: &str = "the endpoint has not found a request that succeeded";
 
 const HOW_TO_REFUSE: &str =
     "Refuse a closed attempt with 503 and `Idempotency-Outcome: retryable`.";
@@ -100,7 +100,7 @@ impl<'a> Checks<'a> {
         print_aside("Asking without the right signature\n");
         self.ask_without_signature().await;
 
-        print_aside("Paying, and then asking\n");
+        print_aside("Sending the request, and then asking\n");
         self.pay_then_ask().await?;
 
         if !can_close {
@@ -129,7 +129,7 @@ impl<'a> Checks<'a> {
             }
             (Statement::Done(_), _) => {
                 let detail = format!(
-                    "{got} But nothing was sent with this key. Look the payment up by `key`."
+                    "{got} But nothing was sent with this key. Look the request up by `key`."
                 );
                 self.findings.fail(Check::Answer, None, detail);
             }
@@ -206,7 +206,7 @@ impl<'a> Checks<'a> {
         if !matches!(search.last.statement, Statement::NotDone) {
             return self.judge_search(&search, payment);
         }
-        let detail = "A question about the attempt that paid got `done`. One about the next \
+        let detail = "A question about the attempt that succeeded got `done`. One about the next \
                       attempt got `not_done`.";
         self.findings.fail(Check::AfterSuccess, Some(Mistake::LooksUpByFence), detail.to_owned());
         Err(Stop(NOT_FOUND))
@@ -227,7 +227,7 @@ impl<'a> Checks<'a> {
         let check = Check::AfterSuccess;
         let last = &search.last;
         let seconds = search.took.as_secs_f32();
-        let denied = format!("A payment got {payment}, and a question after that got `not_done`.");
+        let denied = format!("A request got {payment}, and a question after that got `not_done`.");
 
         if let Statement::Done(result) = &last.statement {
             if search.was_denied {
@@ -244,8 +244,8 @@ impl<'a> Checks<'a> {
         if matches!(payment.status, Some(300..=399)) {
             self.service.note_effect(payment, Effect::Unclear);
             let detail = format!(
-                "The sample request got the redirect {payment}, and may not have paid. {later} \
-                 Pass the final address in --pay, and credentials in --header."
+                "The sample request got the redirect {payment}, and may not have run. {later} Pass \
+                 the final address in --pay, and credentials in --header."
             );
             self.findings.not_proven(check, detail);
         } else if search.was_denied {
@@ -254,7 +254,7 @@ impl<'a> Checks<'a> {
             self.findings.fail(check, mistake, format!("{denied} {later}"));
         } else {
             let advice = "Check your service's log, or try a longer --wait.";
-            self.findings.not_proven(check, format!("A payment got {payment}. {later} {advice}"));
+            self.findings.not_proven(check, format!("A request got {payment}. {later} {advice}"));
         }
         Err(Stop(NOT_FOUND))
     }
@@ -274,8 +274,8 @@ impl<'a> Checks<'a> {
             }
             Ok(DoneResult { status, .. }) if !kind_of(result).may_be_receipt() => {
                 let detail = format!(
-                    "A payment got {payment}, but its `done` has the status {status}. The client \
-                     would pay again. Answer with the payment's own response."
+                    "A request got {payment}, but its `done` has the status {status}. The client \
+                     would send it again with a new key. Answer with the request's own response."
                 );
                 self.findings.fail(check, None, detail);
             }
@@ -286,12 +286,12 @@ impl<'a> Checks<'a> {
             }
             Ok(DoneResult { status, .. }) if Some(*status) != payment.status => {
                 let note =
-                    format!("Retries get the status {status}, although the payment got {payment}.");
+                    format!("Retries get the status {status}, although the request got {payment}.");
                 self.findings.pass(check, note);
             }
             Ok(DoneResult { content: Some(content), .. }) if !payment.has_body(&content.body) => {
-                let note = "Its body differs from the payment's response. Check that it describes \
-                            the same payment.";
+                let note = "Its body differs from the request's response. Check that it describes \
+                            the same result.";
                 self.findings.pass(check, note.to_owned());
             }
             Ok(_) => self.findings.pass(check, String::new()),
@@ -383,15 +383,17 @@ impl<'a> Checks<'a> {
         payment: &Payment,
     ) -> Result<AfterClose, Stop> {
         let got = format!("The question got `not_done`, and the attempt got {payment}.");
-        let ran = format!("{got} The service then said `done`. A retry would have paid twice.");
+        let ran = format!(
+            "{got} The service then said `done`. With a retry, the request would have run twice."
+        );
         if payment.effect == Effect::Paid {
             let search = self.ask_until_done(&asked.next()).await;
             if matches!(search.last.statement, Statement::Done(_)) {
                 return Ok(AfterClose::Ran(ran));
             }
             return Ok(AfterClose::Contradicted(format!(
-                "{got} The service does not say `done` about it. Either it has paid and lost the \
-                 key, or it refuses with the status of a success. {HOW_TO_REFUSE}{}",
+                "{got} The service does not say `done` about it. Either it has done the work and \
+                 lost the key, or it refuses with the status of a success. {HOW_TO_REFUSE}{}",
                 self.placeholder_advice()
             )));
         }
@@ -456,7 +458,8 @@ impl<'a> Checks<'a> {
         if self.service.sample.has_placeholder() {
             ""
         } else {
-            " If your service accepts an order only once, put {{number}} into the order's number."
+            " If your service accepts the same content only once, put {{number}} into a field that \
+             must be unique."
         }
     }
 
@@ -464,7 +467,7 @@ impl<'a> Checks<'a> {
     async fn pay_and_ask_at_once(&mut self, races: u32) -> Result<(), Stop> {
         let mut safe = 0;
         for race in 0..races {
-            print_aside(&format!("Paying and asking at once, {} of {races}\n", race + 1));
+            print_aside(&format!("Sending and asking at once, {} of {races}\n", race + 1));
             match self.race(self.shortest_payment / races * race).await? {
                 Race::Safe => safe += 1,
                 Race::Missed => {}
@@ -472,7 +475,7 @@ impl<'a> Checks<'a> {
             }
         }
         let detail = format!(
-            "{safe} of {races} questions were sent during their payment, and got an answer."
+            "{safe} of {races} questions were sent during their request, and got an answer."
         );
         if safe == 0 {
             self.findings.not_proven(Check::Race, detail);
@@ -495,7 +498,7 @@ impl<'a> Checks<'a> {
             if matches!(&statement, Statement::Done(result) if kind_of(result).may_be_receipt()) {
                 self.service.note_effect(&payment, Effect::Paid);
             }
-            let detail = format!("A payment got {payment}, although no answer was `not_done`.");
+            let detail = format!("A request got {payment}, although no answer was `not_done`.");
             self.findings.not_proven(Check::Race, detail);
             return Ok(Race::Ended);
         }

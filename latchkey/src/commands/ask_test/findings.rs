@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::output::word;
+
 /// Why the remaining checks do not run. It continues the words "No result, because".
 #[derive(Clone, Copy)]
 pub(super) struct Stop(pub(super) &'static str);
@@ -76,17 +78,23 @@ impl Check {
         Self::Race,
     ];
 
-    pub(super) const fn title(self) -> &'static str {
+    pub(super) fn title(self) -> &'static str {
         match self {
             Self::Answer => "A question about a new key gets a valid answer",
             Self::Signature => "A question with a wrong or missing signature is rejected",
-            Self::AfterSuccess => "A payment is found right after its success",
+            Self::AfterSuccess => word(
+                "A request is found right after its success",
+                "A payment is found right after its success",
+            ),
             Self::Response => "`done` has a valid response",
             Self::ClosedAttempt => "After `not_done`, that attempt is refused",
             Self::EarlierAttempt => "After `not_done`, an earlier attempt is refused",
             Self::LateQuestion => "After `not_done`, a late question does not reopen the attempt",
             Self::NextAttempt => "After `not_done`, the next attempt runs",
-            Self::Race => "A running payment never gets both `not_done` and a success",
+            Self::Race => word(
+                "A running request never gets both `not_done` and a success",
+                "A running payment never gets both `not_done` and a success",
+            ),
         }
     }
 }
@@ -98,11 +106,11 @@ impl Mistake {
             Self::NotClosed => "The endpoint says `not_done` without closing the attempt.",
             Self::OnlyLowerFences => "The service rejects only lower fences.",
             Self::OnlyEqualFence => "The service rejects only the fence that was asked about.",
-            Self::RunningPaymentNotStopped => "`not_done` does not stop a payment that has begun.",
+            Self::RunningPaymentNotStopped => "`not_done` does not stop a request that has begun.",
             Self::FenceLowered => "A question about an earlier attempt lowers the closed fence.",
             Self::LooksUpByFence => "The endpoint looks only at the attempt that was asked about.",
             Self::ClosedForGood => "`not_done` closes the whole key.",
-            Self::PaymentNotFound => "The endpoint does not find a payment by its key.",
+            Self::PaymentNotFound => "The endpoint does not find a request by its key.",
             Self::SignatureIgnored => "The endpoint does not check the signature.",
         }
     }
@@ -110,11 +118,11 @@ impl Mistake {
     pub(super) const fn remedy(self) -> &'static str {
         match self {
             Self::LaggingReplica => {
-                "Read the primary, and no cache. The payment must store its key in its own \
+                "Read the primary, and no cache. The request must store its key in its own \
                  transaction, before it responds."
             }
             Self::NotClosed => {
-                "Commit the question's fence before you answer `not_done`. In the payment's \
+                "Commit the question's fence before you answer `not_done`. In the request's \
                  transaction, reject every attempt up to and including that fence."
             }
             Self::OnlyLowerFences => {
@@ -125,25 +133,25 @@ impl Mistake {
                  ==."
             }
             Self::RunningPaymentNotStopped => {
-                "Let the payment and the question lock the key's row in the primary. Compare the \
-                 fence in the transaction that pays. While a call to a provider is under way, \
-                 answer `still_working`."
+                "Let the request and the question lock the key's row in the primary. Compare the \
+                 fence in the transaction that does the work. While a call to another system is \
+                 under way, answer `still_working`."
             }
             Self::FenceLowered => "Keep the higher of the stored fence and the question's fence.",
-            Self::LooksUpByFence => "Look the payment up by `key` alone.",
+            Self::LooksUpByFence => "Look the request up by `key` alone.",
             Self::ClosedForGood => {
-                "Let a higher fence run, or no retry can ever pay. A refused attempt must leave \
-                 nothing behind, such as its order's number or a stored error."
+                "Let a higher fence run, or no retry can ever succeed. A refused attempt must \
+                 leave nothing behind, such as a unique value or a stored error."
             }
             Self::PaymentNotFound => {
-                "The payment must store its key in its own transaction, and the endpoint must read \
+                "The request must store its key in its own transaction, and the endpoint must read \
                  that same database. If they do, check that --pay is not the gateway, that \
                  --key-header, --key-upstream and --label fit your rule, and try a longer --wait \
                  for a slow replica."
             }
             Self::SignatureIgnored => {
                 "Verify `webhook-signature` first, and respond with 401 if it is wrong or missing. \
-                 Otherwise anyone can read responses and stop payments."
+                 Otherwise anyone can read responses and stop requests."
             }
         }
     }

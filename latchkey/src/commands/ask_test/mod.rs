@@ -22,7 +22,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::shared::failure::Failure;
 use super::shared::terminal;
 use crate::config::{Flags, WEBHOOK_SECRET_VARIABLE, process_variables, resolve_webhooks, table};
-use crate::output::{print_aside, print_error};
+use crate::output::{print_aside, print_error, word};
 use checks::Checks;
 use findings::Stop;
 use report::Report;
@@ -66,7 +66,7 @@ pub struct AskTestArguments {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// How many payments to race against a question, each with different timing
+    /// How many requests to race against a question, each with different timing
     #[arg(long, value_name = "N", default_value_t = 4)]
     #[arg(value_parser = clap::value_parser!(u32).range(2..=100))]
     races: u32,
@@ -76,7 +76,7 @@ pub struct AskTestArguments {
     #[arg(value_parser = clap::value_parser!(u64).range(0..=3600))]
     wait: u64,
 
-    /// Do not ask before the payments are made
+    /// Do not ask before the requests are sent
     #[arg(long, short)]
     yes: bool,
 
@@ -163,17 +163,22 @@ fn webhook_settings(arguments: &AskTestArguments) -> Result<WebhookSettings, Fai
 fn plan(sample: &Sample, ask_url: &WebhookUrl, races: u32) -> String {
     let payments = checks::payments(races);
     let requests = checks::payment_requests_max(races);
+    let warning = word(
+        "This test sends REAL REQUESTS, and does not undo them.",
+        "This test makes REAL PAYMENTS, and does not refund them.",
+    );
+    let successes = word("Successes:", "Payments: ");
     let mut plan = format!(
-        "This test makes REAL PAYMENTS, and does not refund them.\n  \
-         Payments:  {payments} if your service is right, in at most {requests} requests: {}\n  \
+        "{warning}\n  \
+         {successes} {payments} if your service is right, in at most {requests} requests: {}\n  \
          Questions: about {}, and two a second while an answer is not final: {}\n",
         sample.target(),
         checks::questions(races),
         host_of(ask_url.expose()),
     );
     if !sample.has_placeholder() {
-        plan += "All payments have the same content. If your service accepts an order only once, \
-                 put {{number}} into the order's number.\n";
+        plan += "All requests have the same content. If your service accepts it only once, put \
+                 {{number}} into a field that must be unique.\n";
     }
     plan
 }
@@ -183,7 +188,7 @@ fn confirm(yes: bool) -> Result<(), Failure> {
         return Ok(());
     }
     if !terminal::is_interactive() {
-        let why = "Not running in a terminal. Pass --yes to make these payments. Nothing was sent.";
+        let why = "Not running in a terminal. Pass --yes to send these requests. Nothing was sent.";
         return Err(Failure::Usage(why.to_owned()));
     }
     if terminal::agrees()? { Ok(()) } else { Err(Failure::NotDone("Nothing was sent.".to_owned())) }

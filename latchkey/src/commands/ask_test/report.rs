@@ -9,7 +9,7 @@ use super::findings::{CheckFinding, CheckVerdict};
 use super::service::{Effect, Payment};
 use crate::commands::shared::failure::EXIT_NOT_DONE;
 use crate::commands::shared::table::Table;
-use crate::output::{print, print_json};
+use crate::output::{print, print_json, word};
 use crate::text;
 
 /// Exit code if no check has failed, but one has proved nothing. That includes a service that
@@ -19,10 +19,10 @@ const EXIT_NOT_PROVEN: u8 = 3;
 const RESPONSE_CHARACTERS_MAX: usize = 60;
 
 const NOT_TESTED: [&str; 3] = [
-    "A rollback to a version that stores no keys. Its payments would later get `not_done`, and run \
+    "A rollback to a version that stores no keys. Its requests would later get `not_done`, and run \
      twice. Leave `ask` before such a rollback.",
-    "Effects that your service does not report, such as a charge at a provider before a refusal. \
-     Compare the list of payments with your ledger.",
+    "Effects that your service does not report, such as a call to another system before a refusal. \
+     Compare the list of requests with your service's records.",
     "A lag or a race that shows only under load, or with more instances than this service has.",
 ];
 
@@ -90,7 +90,8 @@ impl Report {
     }
 
     fn payment_lines(&self) -> String {
-        let mut table = Table::new(&["PAID", "KEY", "ATTEMPT", "VALUES", "STATUS", "RESPONSE"]);
+        let mut table =
+            Table::new(&[word("RAN", "PAID"), "KEY", "ATTEMPT", "VALUES", "STATUS", "RESPONSE"]);
         for payment in &self.payments {
             let paid = match payment.effect {
                 Effect::Paid => "yes",
@@ -106,7 +107,7 @@ impl Report {
                 text::cut(&payment.response, RESPONSE_CHARACTERS_MAX),
             ]);
         }
-        if self.payments.is_empty() { "No payment was sent.\n".to_owned() } else { table.lines() }
+        if self.payments.is_empty() { "No request was sent.\n".to_owned() } else { table.lines() }
     }
 
     fn summary(&self) -> String {
@@ -127,12 +128,11 @@ impl Report {
             ),
         };
 
+        let to_undo = word("Requests to undo", "Payments to refund");
         match (payments(Effect::Paid), payments(Effect::Unclear)) {
-            (0, 0) => format!("{result} Nothing was paid."),
-            (paid, 0) => format!("{result} Payments to refund: {paid}."),
-            (paid, unclear) => {
-                format!("{result} Payments to refund: {paid}, and maybe {unclear} more.")
-            }
+            (0, 0) => format!("{result} {}", word("No request ran.", "Nothing was paid.")),
+            (paid, 0) => format!("{result} {to_undo}: {paid}."),
+            (paid, unclear) => format!("{result} {to_undo}: {paid}, and maybe {unclear} more."),
         }
     }
 }

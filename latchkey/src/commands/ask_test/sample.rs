@@ -34,23 +34,23 @@ const REQUEST_ID: &str = "x-request-id";
 /// The flags that describe a payment.
 #[derive(Args, Debug)]
 pub(super) struct SampleArguments {
-    /// URL of your service's payment endpoint. Do not use the gateway's URL
+    /// URL of your service for the sample request. Do not use the gateway's URL
     #[arg(long, value_name = "URL")]
     pay: String,
 
-    /// The payment's method
+    /// The request's method
     #[arg(long, default_value = "POST", value_parser = ["POST", "PUT", "PATCH", "DELETE"])]
     method: String,
 
-    /// A header of the payment: 'name: value', or @FILE with one header in each line. Repeatable
+    /// A header of the request: 'name: value', or @FILE with one header in each line. Repeatable
     #[arg(long = "header", value_name = "LINE")]
     headers: Vec<String>,
 
-    /// The payment's body. Its content-type is application/json unless you pass that header
+    /// The request's body. Its content-type is application/json unless you pass that header
     #[arg(long, value_name = "TEXT", conflicts_with = "body_file")]
     body: Option<String>,
 
-    /// A file with the payment's body, UTF-8
+    /// A file with the request's body, UTF-8
     #[arg(long, value_name = "FILE")]
     body_file: Option<PathBuf>,
 
@@ -63,7 +63,7 @@ pub(super) struct SampleArguments {
     #[arg(value_parser = ["derived", "operation", "client"])]
     key_upstream: String,
 
-    /// The label in questions. Pass the order's number if your endpoint reads it
+    /// The label in questions. Pass it if your endpoint reads it
     #[arg(long, value_name = "TEXT")]
     label: Option<String>,
 

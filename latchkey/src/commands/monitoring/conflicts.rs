@@ -10,7 +10,7 @@ use latchkey_api::statistics::{
 };
 use serde_json::json;
 
-use super::statistics::found_running;
+use super::statistics::{found_running, print_period};
 use crate::commands::shared::arguments::WindowArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
@@ -29,10 +29,10 @@ pub(crate) fn run(
     WindowArguments { minutes, since, watched }: &WindowArguments,
 ) -> Result<(), Failure> {
     let client = Client::new(&watched.server)?;
-    let minutes = Some(since.unwrap_or(*minutes));
+    let minutes = since.unwrap_or(*minutes);
 
     let query = StatisticsQuery {
-        minutes,
+        minutes: Some(minutes),
         by: Some(By::Client),
         spans: Some(false),
         ..StatisticsQuery::default()
@@ -45,7 +45,7 @@ pub(crate) fn run(
     clients.sort_by_key(|whole| Reverse(whole.sums.rejected()));
 
     let ConflictList { keys, is_cut } =
-        client.get::<ConflictList>("/conflicts", &ConflictQuery { minutes })?.body;
+        client.get::<ConflictList>("/conflicts", &ConflictQuery { minutes: Some(minutes) })?.body;
     if is_cut {
         print_aside(CUT);
     }
@@ -61,6 +61,8 @@ pub(crate) fn run(
         print_json(&json.to_string());
         return Ok(());
     }
+
+    print_period(minutes);
 
     // Scripts read the table by client, and a server up to 0.5.0 has nothing else.
     let begins_with_errors = !errors.is_empty() && (is_for_people() || clients.is_empty());

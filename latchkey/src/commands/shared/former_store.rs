@@ -104,7 +104,7 @@ impl Former {
             if !is_served && moves == 0 {
                 print_aside(&format!(
                     "{url} stays usable. If that is a separate store, and a server starts on it, \
-                     payments can run twice. To close it, {}\n",
+                     requests can run twice. To close it, {}\n",
                     how_to_move(url, target)
                 ));
             }

@@ -54,9 +54,10 @@ pub(super) async fn is_successor(
 
     if saved.is_empty() {
         print_aside(&format!(
-            "Warning: this command has found no server's `last-write` file, so it cannot tell {} from \
-             an old copy. Retries of the keys that an old copy lacks would run again. Before payments \
-             resume, start a server that has used the live store, and check `latchkey status`.\n",
+            "Warning: this command has found no server's `last-write` file, so it cannot tell {} \
+             from an old copy. Retries of the keys that an old copy lacks would run again. Before \
+             requests resume, start a server that has used the live store, and check `latchkey \
+             status`.\n",
             from.url
         ));
     }

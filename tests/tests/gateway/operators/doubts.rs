@@ -54,7 +54,7 @@ async fn an_order_that_was_paid_with_another_key_is_released_only_on_purpose() {
         let operator = Operator::new(act)?;
         let key = operator.find(act, "first").await?;
         let identity = key["identity"].as_str().context("no identity")?;
-        let fact = "Order 1001 was paid with another key at";
+        let fact = "The label 1001 has succeeded with another key at";
         let (_, page) = run(act, &operator.token, &["keys", "show", identity])?;
         ensure!(page.contains(fact), "{page}");
         release(act, &operator, &[identity], (1, fact))?;

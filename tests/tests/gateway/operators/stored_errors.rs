@@ -38,7 +38,7 @@ async fn each_order_is_paid_once(act: &Act<'_>, count: usize) -> anyhow::Result<
     check_status(&act.known(&pay(BAD_DEPLOY, &orders[0])).await?, 404)?;
 
     let deleted = format!("Deleted {count} keys.");
-    let left_out = "1 key left out: the order has a later key";
+    let left_out = "1 key left out: the same label has a later key";
     rerun(act, &["--reason", "bad deploy", "--yes"], &[&deleted, left_out])?;
 
     check_status(&act.send(&abandoned).await?, 404)?;

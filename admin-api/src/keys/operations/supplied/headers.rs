@@ -125,7 +125,7 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
     // An empty value is valid, so this checks the name alone.
     if !is_valid(name, b"") {
         return Err(format!(
-            "{name:?} is not a header's name in lower case. Write it like x-payment-id."
+            "{name:?} is not a header's name in lower case. Write it like x-message-id."
         ));
     }
     if !is_valid(name, value.as_bytes()) {
@@ -154,7 +154,7 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
     if addresses(&plain_name, value).into_iter().any(may_leave_host) {
         return Err(format!(
             "{name} could lead the client to another host. Use a path on the same host, such as \
-             /payments/17."
+             /messages/17."
         ));
     }
     if plain_name == "content-type" && !is_data(line) {

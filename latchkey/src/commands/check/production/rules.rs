@@ -92,7 +92,7 @@ pub(super) fn retention(Rule { name, terms, key, .. }: &Rule) -> Judgement {
 }
 
 pub(super) fn unknown_outcomes(Rule { name, terms, key, .. }: &Rule) -> Judgement {
-    let what = format!("The rule {name} runs a request again that may have paid.");
+    let what = format!("The rule {name} repeats a request that may already have run.");
     fails_if(!terms.on_ambiguous.holds() && !key.is_session, what)?;
     let what = format!("The rule {name} trusts your service's answers.");
     unknown_if(terms.on_ambiguous == OnAmbiguous::Ask && !key.is_session, what)
