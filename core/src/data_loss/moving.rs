@@ -9,6 +9,7 @@
 //! earlier one. That is why the keys themselves must agree too.
 
 use super::restore::is_same_try;
+use super::trace::did_nothing;
 use super::{Found, joined};
 use crate::record::{CompletedBy, Record, State};
 use crate::time::StoreTime;
@@ -76,9 +77,15 @@ pub fn only_adds_decision(own: &Record, other: &Record) -> bool {
         return false;
     }
 
-    // A result stops retries that would run otherwise, so it weakens only a protected key.
+    if freed_by_operator(own) > freed_by_operator(other) {
+        return true;
+    }
+
+    // A result is needed if it stops a retry that would run otherwise. But a failure lets its client
+    // start again with a new key, which is safe only if no attempt has had an effect.
     let adds_result = results_by_operator(own) > results_by_operator(other);
-    freed_by_operator(own) > freed_by_operator(other) || (adds_result && !lets_request_run(other))
+    let stops_retry = lets_request_run(other) && (own.has_stored_success() || did_nothing(other));
+    adds_result && !stops_retry
 }
 
 /// How many of the record's tries an operator has released or reopened.

@@ -6,7 +6,7 @@
 
 use super::trace::{Trace, did_nothing};
 use crate::record::key_standing::Standing;
-use crate::record::{Past, Record, State};
+use crate::record::{CompletedBy, Past, Record, State};
 use crate::transition::order::rearrange;
 
 /// Whether a key or an order ran again after the store lost its record, and both the execution in
@@ -79,7 +79,7 @@ fn knows_more(backup: &Record, present: &Record) -> bool {
 }
 
 /// Whether a backup's record of a key replaces the `present` one in the store. A record that
-/// already has a result is only replaced by a success.
+/// already has a result is only replaced by a success, or by an attempt that it has overlooked.
 #[must_use]
 pub fn replaces(backup: &Record, present: &Record) -> bool {
     if backup.has_stored_success() && Standing::of(present) == Standing::Declined {
@@ -98,10 +98,23 @@ pub fn replaces(backup: &Record, present: &Record) -> bool {
     present.unresolved() && (is_later || is_lost || is_its_outcome)
 }
 
-/// Whether `record` lets a retry run, but `other` has a later attempt that it does not know.
+/// Whether `record` tells its client to try again, but `other` has a later attempt that it does not
+/// know.
 ///
-/// An old copy knows only attempt 1, and somebody releases the key there. However late that release
-/// is, it says nothing about attempt 2.
+/// An old copy knows only attempt 1, and somebody releases the key there, or resolves it as failed.
+/// However late that decision is, it says nothing about attempt 2.
 fn overlooks_attempt(record: &Record, other: &Record) -> bool {
-    matches!(record.state, State::Retryable { .. }) && record.fence < other.fence
+    if record.fence >= other.fence {
+        return false;
+    }
+
+    match record.state {
+        State::Retryable { .. } => true,
+        // If the later attempt did nothing, the failure still holds, and must go on stopping
+        // retries.
+        State::Completed { by: CompletedBy::Operator, .. } => {
+            !record.has_stored_success() && !did_nothing(other)
+        }
+        State::Completed { .. } | State::InProgress { .. } | State::Held { .. } => false,
+    }
 }

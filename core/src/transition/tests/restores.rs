@@ -79,12 +79,43 @@ fn a_merge_takes_the_retry_of_a_released_key_but_not_the_release_alone() {
 }
 
 #[test]
-fn a_merge_leaves_out_a_result_that_knows_nothing_of_a_later_attempt() {
+fn a_failure_from_an_old_copy_does_not_erase_a_later_attempt() {
+    let of_key = [1, 2].map(|number| claim(number, HOLD));
+    let of_order = [1, 2].map(|number| order_claim(number, "key", 1, HOLD));
+    for [first, second] in [of_key, of_order] {
+        let mut live = Store::new();
+        attempt(&mut live, &first, false);
+        let mut copy = live.clone();
+        live.release(true);
+        attempt(&mut live, &second, false);
+
+        copy.pass(SECOND);
+        copy.resolve_as_failed();
+        assert_eq!(joined(copy.the_record(), live.the_record()), None);
+        assert!(joined(live.the_record(), copy.the_record()).unwrap().unresolved());
+    }
+}
+
+#[test]
+fn a_failure_from_an_old_copy_still_stops_a_retry_if_nothing_has_run() {
     let mut live = Store::new();
     attempt(&mut live, &claim(1, HOLD), false);
     let mut copy = live.clone();
     live.release(true);
-    attempt(&mut live, &claim(2, HOLD), false);
+    let ticket = claim(2, HOLD).ticket(granted(live.claim(claim(2, HOLD))));
+    live.filter(FilterEvent::Fail(failure(&ticket, FailKind::NotDone)));
+
+    copy.pass(SECOND);
+    copy.resolve_as_failed();
+    assert!(!joined(copy.the_record(), live.the_record()).unwrap().unresolved());
+    assert!(!only_adds_decision(copy.the_record(), live.the_record()));
+}
+
+#[test]
+fn a_merge_leaves_out_a_failure_for_a_request_that_may_have_run() {
+    let mut live = Store::new();
+    attempt(&mut live, &claim(1, REEXECUTE), false);
+    let mut copy = live.clone();
 
     copy.pass(SECOND);
     copy.resolve_as_failed();

@@ -217,6 +217,11 @@ async fn a_move_after_a_merge_keeps_the_payments_of_a_copy_without_its_practice(
 }
 
 #[tokio::test]
+async fn a_merge_takes_releases_that_the_operator_confirms() -> anyhow::Result<()> {
+    run("second_stores.py", "real_decisions").await
+}
+
+#[tokio::test]
 async fn a_move_keeps_the_decisions_of_a_copy_only_if_it_is_told_to() -> anyhow::Result<()> {
     run("second_stores.py", "live_decision").await
 }

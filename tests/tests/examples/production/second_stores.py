@@ -156,6 +156,20 @@ def practice_and_payments():
         assert sorted(key["key"] for key in stuck) == ["x", "y"], stuck
 
 
+def real_decisions():
+    with Site() as site:
+        practice_on_stuck_keys(site)
+        site.stop_server()
+
+        site.run(f"store backup backup.sqlite --store {REDIS}")
+        site.run("store restore --merge backup.sqlite", says="--keep-decisions")
+        merged = json.loads(site.run("store restore --merge --keep-decisions backup.sqlite --json").stdout)
+        assert merged["decisions_left_out"] == [], merged
+
+        site.run("store acknowledge --reason merged")
+        site.pay("x", paid="a")
+
+
 def live_decision():
     with Site() as site:
         site.variables["LATCHKEY_ADMIN_TOKEN"] = site.run(f"init --store {OLD}").stdout.strip()
