@@ -1,10 +1,13 @@
 //! `envoy-config --into`: builds the Latchkey filter, and puts it before the router. Its *carriers*
-//! are the `header_mutation` filters on both sides of it, by which values reach an internal
-//! listener.
+//! are the `header_mutation` filters on both sides of it. They put values that only the outer
+//! listener knows, such as the client's address, into headers for an internal listener.
 //!
 //! Our *helpers* are the carriers and the [`route_refresher`]. A `Guard` is a Latchkey filter that
 //! the file already has. A filter is *attached* if it passes requests on to the later filters, and
 //! does not send them upstream itself.
+//!
+//! Each index refers to the list in the user's file. Filters that are inserted before the same
+//! index keep the order in which they were planned.
 
 use std::collections::BTreeSet;
 
@@ -41,21 +44,15 @@ pub(super) fn place(
     let all = &target.manager.filters;
     let Some(list) = target.manager.node.get("http_filters") else { return Ok(()) };
     let router = all.len().saturating_sub(1);
-    // `end` is the index before which a new or moved Latchkey filter goes. An attached filter,
-    // which passes requests on, must come before the filters that translate or sign them.
+    // `end` is the index before which a new or moved Latchkey filter goes. An attached filter goes
+    // before those that translate or sign requests, so that it sees what the client has sent.
     let end = match filters::first_translator(target.manager) {
         Some(translator) if is_attached => translator,
         Some(_) | None => router,
     };
     let kept_at = kept_index(all, is_attached);
-
-    // Without CORS before Latchkey, browsers could not read replays.
     if kept_at.is_none() {
-        for cors in all[end..].iter().filter(|filter| filter.kind == "Cors") {
-            plan.change(Change::remove(cors.node.path()));
-            plan.change(Change::insert(list.path(), end, cors.node.value().clone()));
-            plan.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
-        }
+        move_cors_before(list.path(), all, end, plan);
     }
 
     let mut helpers: Vec<Value> = route_refresher(target.manager).into_iter().collect();
@@ -87,18 +84,28 @@ pub(super) fn place(
     Ok(())
 }
 
+/// Moves the CORS filters that come after the index `end` before it. Otherwise browsers could not
+/// read Latchkey's replays.
+fn move_cors_before(list: &str, all: &[Filter<'_>], end: usize, plan: &mut Plan) {
+    for cors in all[end..].iter().filter(|filter| filter.kind == "Cors") {
+        plan.change(Change::remove(cors.node.path()));
+        plan.change(Change::insert(list, end, cors.node.value().clone()));
+        plan.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
+    }
+}
+
 /// The index of the existing Latchkey filter, if it can stay there.
 fn kept_index(all: &[Filter<'_>], is_attached: bool) -> Option<usize> {
     let index = all.iter().position(|filter| filter.our_plugin().is_some())?;
-    // An attached filter works in any place, so one that the user has placed stays.
+    // An attached filter bypasses no later filter, so it stays where the user has put it.
     if is_attached {
         return Some(index);
     }
 
     let is_last = all[index + 1..].iter().all(|filter| filter.is_carrier() || filter.is_router());
-    // We only move a filter whose fields are spelled as ours are.
-    let is_foreign = all[index].node.value().pointer(PLUGIN).is_none();
-    (is_last || is_foreign).then_some(index)
+    // A move rewrites the filter's fields, which fails if they are spelled like `typedConfig`.
+    let can_move = all[index].node.value().pointer(PLUGIN).is_some();
+    (is_last || !can_move).then_some(index)
 }
 
 fn indexes_of(all: &[Filter<'_>], names: &[&str]) -> Vec<usize> {
@@ -108,9 +115,9 @@ fn indexes_of(all: &[Filter<'_>], names: &[&str]) -> Vec<usize> {
 /// A filter that only makes Envoy choose the route again. `None` unless one of the user's filters
 /// may have discarded the route.
 ///
-/// Envoy chooses again when a filter asks for its route's configuration. Latchkey cannot ask, and
-/// would read the old route and call the old cluster. An empty `header_mutation` does ask. The
-/// carrier asks too, but only after it has set its headers from the old route.
+/// Envoy chooses a discarded route again only when a filter looks up its per-route configuration.
+/// A Wasm filter never does, so Latchkey would call the old route's cluster. A `header_mutation`
+/// does, but the carrier has set its headers by then. So an empty one goes before both.
 fn route_refresher(manager: &Manager<'_>) -> Option<Value> {
     let kind =
         "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation";
@@ -137,9 +144,8 @@ fn put_helpers(
     Position { insert_before, stay_at }: Position,
     plan: &mut Plan,
 ) {
-    let is_in_place =
-        stay_at.is_some_and(|first| old.iter().copied().eq(first..first + wanted.len()));
-    if is_in_place {
+    let wanted_indexes = stay_at.map(|first| Vec::from_iter(first..first + wanted.len()));
+    if wanted_indexes.as_deref() == Some(old) {
         for (index, filter) in old.iter().zip(wanted) {
             plan.change(Change::set(all[*index].node.path(), filter.clone()));
         }

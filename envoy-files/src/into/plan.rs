@@ -29,14 +29,14 @@ pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
     /// Sentences that tell the user what was chosen or changed.
     pub(super) reasons: Vec<String>,
-    /// The fields of the user's own listeners and clusters that change. `docs/envoy-files.md` has
-    /// the reasons.
+    /// The fields of the user's own listeners and clusters that change. The user gets their
+    /// names, and `docs/envoy-files.md` explains each.
     pub(super) adjusted: BTreeSet<&'static str>,
     /// What the changes improve in a file that already has Latchkey, each as a noun.
     /// `latchkey check` lists them.
     pub(super) gains: BTreeSet<&'static str>,
     pub(super) refusals: Findings,
-    /// The configuration and the WebAssembly file of the first Latchkey filter.
+    /// The configuration of the first Latchkey filter, and the path of its WebAssembly file.
     pub(super) first_filter: Option<(Document, String)>,
     /// The end of each refusal's advice, if Latchkey goes into several listeners.
     pub(super) other_way_out: &'static str,
@@ -48,8 +48,8 @@ pub(super) struct Plan {
     pub(super) state_clusters: Vec<String>,
     /// The clusters that the planned filters call directly.
     pub(super) direct_clusters: Vec<String>,
-    /// Whether the file has Latchkey filters whose calls to upstreams are not planned here. They
-    /// may need any cluster as it is.
+    /// Whether the file has Latchkey filters whose calls to upstreams are not planned here. We do
+    /// not know which clusters they call.
     pub(super) has_other_filters: bool,
 }
 
@@ -118,7 +118,7 @@ impl Plan {
         }
     }
 
-    /// Takes back the value that a change has set, to add something to it.
+    /// Removes the change at `path`. Returns the value that it has set, so that you can add to it.
     pub(super) fn take(&mut self, path: &str) -> Option<Value> {
         let index = self.changes.iter().position(|change| change.path == path)?;
         match self.changes.remove(index).action {

@@ -1,9 +1,13 @@
-//! Fits a replay to the request that gets it, where a rule lets that request differ from the first
-//! one.
+//! Adapts a stored response to the request that gets its replay. Two kinds of requests need that,
+//! because they can have the first request's key and still differ from it:
 //!
-//! A stored response has a note that identifies the first request: a webhook's digests (`event`),
-//! or JSON-RPC ids (`json_rpc`). A later request is compared with that note. There is no note if
-//! an older version or an operator stored the response, or if the service reported it when asked.
+//! * A webhook without authentication. Anybody can send an event's id, so only the very same
+//!   request gets the stored body (`event`).
+//! * A JSON-RPC retry with a new `id`, which its response must have too (`json_rpc`).
+//!
+//! So a stored response has a *note*, `made_for`, that identifies the request that it has answered.
+//! A response has none if an older version has stored it, or if it came from an operator or from
+//! the service's answer to a question.
 
 mod event;
 mod json_rpc;
@@ -12,8 +16,8 @@ use crate::config::Rule;
 use crate::fingerprint::{BodyMode, Parts, Recipe, Secret};
 use crate::record::{Response, Terms};
 
-/// The stored header in which filters of 0.5.0 record which request a response has answered.
-/// Filters of 0.4.0 send this header to their clients.
+/// The stored header in which filters of 0.5.0 look for the note. It must hold no secret, because
+/// filters of 0.4.0 do not know it, and replay it to clients.
 pub const MADE_FOR_HEADER: &str = "x-latchkey-made-for";
 
 /// A request whose replay may have to be rewritten or redacted.
@@ -44,13 +48,13 @@ impl Recipient {
         let previous_recipes = rule.previous.iter().flat_map(|previous| &previous.fingerprints);
         let mut recipes = rule.fingerprints.iter().chain(previous_recipes);
 
-        // `strangers` is set if callers may have no authentication, and `is_certain` if they surely
-        // have none.
-        if let Some(strangers) = terms.strangers {
-            // If the rule ignores bodies, whoever knows a key would get its response.
-            let is_named_by_id = recipes.clone().any(|recipe| recipe.body == BodyMode::Ignore);
-            if strangers.are_events || (strangers.is_certain && is_named_by_id) {
-                return Some(Self::Stranger(event::Delivery::of(request, is_named_by_id, secrets)));
+        if let Some(unauthenticated) = terms.strangers {
+            // If callers surely have no authentication, and the rule ignores bodies, whoever knows
+            // a key would get its response. So such requests are treated like webhooks.
+            let ignores_body = recipes.clone().any(|recipe| recipe.body == BodyMode::Ignore);
+            let is_webhook = unauthenticated.are_events;
+            if is_webhook || (unauthenticated.is_certain && ignores_body) {
+                return Some(Self::Stranger(event::Delivery::of(request, ignores_body, secrets)));
             }
         }
 
@@ -105,8 +109,8 @@ impl Recipient {
         }
     }
 
-    /// The keyed digest of a webhook's whole body. If the service has refused the webhook, only
-    /// requests with the same body get that refusal as a replay.
+    /// The keyed digest of a webhook's whole body, for its claim. With it, the server can keep the
+    /// service's refusal of a forged body from being replayed to the real event.
     #[must_use]
     pub fn signed_body(&self, secret: &Secret) -> Option<[u8; 32]> {
         let Self::Stranger(delivery) = self else { return None };
@@ -114,8 +118,8 @@ impl Recipient {
     }
 
     /// Whether this webhook's body is known to differ from that of the original request, whose
-    /// digests are in `made_for`. It may then be another event with the same id, which never
-    /// reaches the service.
+    /// digests are in `made_for`. Operators should hear of that: it may be another event with the
+    /// same id, which gets a replay and so is lost to the service.
     #[must_use]
     pub fn has_other_body(&self, made_for: Option<&[u8]>) -> bool {
         let Self::Stranger(delivery) = self else { return false };

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use super::MissingPart;
-use super::mode::{direct_clusters, removes_mark};
+use super::mode::{direct_clusters, is_patched};
 use super::question::Question;
 use super::scope::{Scope, check_reached, guarded_routes, is_ours, minor_version};
 use crate::input::{Document, InputError};
@@ -325,7 +325,7 @@ fn missing_part(
             .policies
             .direct_clusters
             .iter()
-            .all(|cluster| gateway.cluster(&cluster.name).is_some_and(removes_mark));
+            .all(|cluster| gateway.cluster(&cluster.name).is_some_and(is_patched));
     if is_patched {
         return Ok(None);
     }

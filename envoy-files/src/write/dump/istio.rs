@@ -11,7 +11,7 @@
 use latchkey_core::config::Config;
 
 use super::MissingPart;
-use super::mode::removes_mark;
+use super::mode::is_patched;
 use super::question::Question;
 use super::scope::{Scope, check_reached, guarded_routes};
 use crate::checks::running::HIDDEN_SERVER;
@@ -160,9 +160,9 @@ pub(super) fn finish(
     let cluster = service_cluster(gateway, site);
     let calls_directly = config.rules.iter().any(is_direct);
     if let Some(cluster) = cluster {
-        if calls_directly || (site.running.calls_directly && removes_mark(cluster)) {
+        if calls_directly || (site.running.calls_directly && is_patched(cluster)) {
             site.mesh.inbound = Some(inbound_settings(question, cluster)?);
-        } else if removes_mark(cluster) {
+        } else if is_patched(cluster) {
             notes.push(
                 "no filter needs the Sidecar `latchkey` any more, so it is not printed. If it has \
                  your `egress` or `outboundTrafficPolicy`, keep it until a Sidecar of your own \
@@ -264,7 +264,7 @@ fn filter_name(scope: &Scope<'_>, site: &Site, config: &Config) -> &'static str 
 /// A patch can only replace all HTTP options of the service's cluster, so it repeats those that the
 /// cluster has.
 fn inbound_settings(question: &Question<'_>, cluster: &Node<'_>) -> Result<Inbound, InputError> {
-    let is_patched = removes_mark(cluster);
+    let is_patched = is_patched(cluster);
     let mut options = Vec::new();
     for (name, field) in http_options(cluster).map(|options| options.fields()).unwrap_or_default() {
         if name == "use_downstream_protocol_config" || (name == "http_filters" && !is_patched) {

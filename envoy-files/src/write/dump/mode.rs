@@ -4,6 +4,9 @@
 //! Envoy ends a direct call when the control plane replaces its cluster, as it does for a new
 //! backend. So the internal listener comes first, unless a filter already calls directly: its user
 //! has to ask for the change.
+//!
+//! Envoy adds `x-envoy-internal` to a direct call, and a service may trust that header. So our
+//! manifests *patch* each cluster that is called directly, with a filter that removes it.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +29,7 @@ const THROUGH_LISTENER: &str = "guarded requests execute through an internal lis
                                 they survive a change of their backends. Print and apply both \
                                 stages again when you add or remove a guarded route or a listener";
 
-/// How the rules execute if they leave that to us.
+/// The settings that `--for` fills in where a rule has none, such as its `execute`.
 pub(super) struct Way {
     /// One for each rule.
     pub(super) choices: Vec<Choice>,
@@ -44,12 +47,13 @@ enum Calls {
     },
 }
 
-/// The way to try first, and the one to try if that is not safe.
+/// The preferred way, and the one to try if the checks refuse the result of that one.
 pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running) -> [Way; 2] {
     let rules = &question.config.rules;
     // The rules have been parsed before, so their text is valid JSON.
     let written: serde_json::Value = serde_json::from_str(&question.rules.text).unwrap_or_default();
-    // For each rule: the routes' retries that its requests without a key would lose.
+    // For each rule: whether its routes have a retry policy, which requests without a key would
+    // lose. A policy that repeats only unsent requests is safe, so the rule keeps it.
     let mut retries = Vec::new();
     for (index, rule) in rules.iter().enumerate() {
         let routes: Vec<_> = scope.routes(rule).into_iter().map(|(_, route)| route).collect();
@@ -98,7 +102,8 @@ fn way(question: &Question<'_>, scope: &Scope<'_>, retries: &[Retries<'_>], call
 }
 
 fn can_call_directly(platform: Platform, scope: &Scope<'_>, rule: &Rule) -> bool {
-    // An internal listener exists, so the user has left direct mode, or is about to.
+    // The user applies our internal listener first, and then the filter that calls it. Between
+    // these two stages, and after them, we must not go back to direct calls.
     if scope.internal_listener().is_some() {
         return false;
     }
@@ -123,11 +128,11 @@ fn missed_setting<'a>(scope: &Scope<'a>, rule: &Rule) -> Option<Node<'a>> {
         }
     }
     let clusters = routes.iter().flat_map(Route::clusters);
-    clusters.filter_map(|name| scope.gateway.cluster(name)).find_map(own_options)
+    clusters.filter_map(|name| scope.gateway.cluster(name)).find_map(option_against_patch)
 }
 
-/// The routes with the filter that the rule's requests can take, also in another spelling, or with
-/// a header that overrides their method.
+/// The routes with the filter that the rule's requests can take, also with another spelling of
+/// their path, or with a header that overrides their method.
 fn possible_routes<'a>(scope: &Scope<'a>, rule: &Rule) -> Vec<Route<'a>> {
     let mut any_method = rule.clone();
     any_method.matches.methods = ANY_METHOD.map(str::to_owned).to_vec();
@@ -142,7 +147,7 @@ fn possible_routes<'a>(scope: &Scope<'a>, rule: &Rule) -> Vec<Route<'a>> {
 }
 
 /// An option of a cluster that our patch would replace, or that depends on the client's connection.
-fn own_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
+fn option_against_patch<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     let options = http_options(cluster)?;
     let is_user_filter = |filter: &Node<'_>| {
         filter.text("name") != Some(NOT_INTERNAL)
@@ -152,10 +157,11 @@ fn own_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     filters.or_else(|| options.get("use_downstream_protocol_config"))
 }
 
-/// The clusters that these rules call directly. Empty unless we can patch all of them.
+/// The clusters to patch for the direct calls of these rules. If one of them cannot be patched, the
+/// list is empty, and none is.
 ///
-/// While the running filter calls directly, each patched cluster stays in the list. Without its
-/// patch, Envoy would replace the cluster, and cut the calls.
+/// While the running filter calls directly, the list also has the clusters that are patched
+/// already. Without its patch, Envoy would replace such a cluster, and cut its calls.
 pub(super) fn direct_clusters<'a>(
     scope: &Scope<'_>,
     rules: impl Iterator<Item = &'a Rule>,
@@ -167,14 +173,14 @@ pub(super) fn direct_clusters<'a>(
         .gateway
         .clusters()
         .iter()
-        .filter(|cluster| running.calls_directly && removes_mark(cluster));
+        .filter(|cluster| running.calls_directly && is_patched(cluster));
     names.extend(patched.filter_map(|cluster| cluster.text("name")));
 
     let mut all = Vec::new();
     for name in names {
         // Envoy Gateway names a cluster that does not exist if a route has no valid backend.
         let Some(cluster) = scope.gateway.cluster(name) else { continue };
-        if own_options(cluster).is_some() {
+        if option_against_patch(cluster).is_some() {
             return Vec::new();
         }
         let http1 = "explicit_http_config.http_protocol_options";
@@ -186,7 +192,7 @@ pub(super) fn direct_clusters<'a>(
 
 /// Whether our manifests have patched this cluster to remove `x-envoy-internal`, which Envoy adds
 /// to direct calls. In a sidecar of 0.5.0, the filter for that is named `not_internal`.
-pub(super) fn removes_mark(cluster: &Node<'_>) -> bool {
+pub(super) fn is_patched(cluster: &Node<'_>) -> bool {
     let filters =
         http_options(cluster).map(|options| options.items("http_filters")).unwrap_or_default();
     filters.iter().any(|filter| matches!(filter.text("name"), Some(NOT_INTERNAL | "not_internal")))
@@ -199,7 +205,9 @@ fn longer_timeout_ms(scope: &Scope<'_>, rule: &Rule) -> Option<u64> {
     let routes = scope.routes(rule);
     let longest =
         routes.iter().filter_map(|(_, route)| route.node.milliseconds("route.timeout")).max()?;
-    Some(longest.min(EXECUTE_TIMEOUT_MAX_MS.into())).filter(|ms| *ms > timeout_ms.into())
+
+    let needed_ms = longest.min(EXECUTE_TIMEOUT_MAX_MS.into());
+    (needed_ms > timeout_ms.into()).then_some(needed_ms)
 }
 
 /// The providers that can verify the tokens of the rule's requests on this route.

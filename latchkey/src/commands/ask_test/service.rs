@@ -29,7 +29,7 @@ use crate::text;
 
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// So much of a payment's response is read. A gateway stores no more by default.
+/// At most this much of a payment's response is read. A gateway stores no more by default.
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
 pub(super) struct Service {
@@ -75,7 +75,7 @@ pub(super) struct Payment {
     pub(super) key: String,
     pub(super) attempt: u32,
     fence: u64,
-    /// What the placeholders became.
+    /// The values that have replaced the placeholders in the user's sample request.
     pub(super) values: Vec<String>,
     pub(super) effect: Effect,
     pub(super) status: Option<u16>,
@@ -244,7 +244,7 @@ fn excerpt(body: &[u8]) -> String {
 
 fn effect(status: u16, outcome: Option<&[u8]>) -> Effect {
     let response = UpstreamResponse { status: Some(status), outcome, ..Default::default() };
-    // A rate limit refuses any attempt, closed or not.
+    // A 429 shows only a rate limit, and not whether the service would have run this attempt.
     if status == 429 {
         return Effect::Unclear;
     }
