@@ -246,6 +246,10 @@ statistics! {
         /// not run, such as retries of a stuck key. Filters up to 0.8.0 do not report it.
         #[serde(default, skip_serializing_if = "is_zero")]
         stopped_retries: StoppedRetries = 103,
+        /// Responses of the service that leave the outcome unknown, and are no 4xx, such as a 500. Servers
+        /// count them, so that outdated filters' are included.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        unknown_without_4xx: UnknownWithout4xx = 104,
     }
     Observed {
         /// All of them.
@@ -286,6 +290,9 @@ statistics! {
         /// Requests that got any other error, or no response.
         #[serde(default, skip_serializing_if = "is_zero")]
         failed: ObservedFailed = 98,
+        /// The part of `failed` whose response leaves the outcome unknown, and is no 4xx, such as a 500.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        unknown_without_4xx: ObservedUnknownWithout4xx = 105,
     }
 }
 

@@ -41,7 +41,9 @@ pub use gathered::{SPANS_MAX, Statistics};
 pub use hours::each_hour;
 pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
-pub(crate) use note::{CountedOperation, Note, Waiting, Who, is_not_done_without_error};
+pub(crate) use note::{
+    CountedOperation, Note, Waiting, Who, is_not_done_without_error, is_unknown_without_4xx,
+};
 pub use query::{Entry, StoredSources, each, each_entry, read};
 pub(crate) use results::{Report, ResultCount};
 pub use sources::{MissKind, Sources, WorkerActivity};

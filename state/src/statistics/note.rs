@@ -16,7 +16,7 @@ use latchkey_core::transition::stored_error::is_other_error;
 use latchkey_core::wire::state_v1::WaitResult;
 use tracing::debug;
 
-use super::{Names, Statistic};
+use super::{Names, RequestResult, Statistic};
 
 /// The statistics that count granted claims.
 pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statistic::ReExecutions];
@@ -66,6 +66,8 @@ pub(crate) struct Who {
     pub(crate) error_status: Option<u16>,
     /// Whether a response that looks like a success, such as a 200, means that nothing was done.
     pub(crate) is_not_done_without_error: bool,
+    /// Whether a response leaves the outcome unknown, and is no 4xx.
+    is_unknown_without_4xx: bool,
 }
 
 /// Whether the gateway keeps a claim's client waiting for the key's outcome. Statistics count a
@@ -142,6 +144,7 @@ impl CountedOperation {
         let who = Who {
             error_status: is_error.then_some(outcome.status),
             is_not_done_without_error: is_not_done_without_error(Ok(outcome)),
+            is_unknown_without_4xx: is_unknown_without_4xx(Ok(outcome)),
             ..Who::of(identity, &ticket.subject)
         };
         Self::Complete { who, upstream_failure: upstream_error(Some(outcome.status)) }
@@ -153,6 +156,7 @@ impl CountedOperation {
         let who = Who {
             error_status,
             is_not_done_without_error: is_not_done_without_error(Err(fail)),
+            is_unknown_without_4xx: is_unknown_without_4xx(Err(fail)),
             ..Who::of(identity, &fail.subject)
         };
         Self::Fail { who, upstream_failure: upstream_failure(fail) }
@@ -197,8 +201,13 @@ impl CountedOperation {
             Self::Fail { who: Who { error_status: Some(500..), .. }, .. } => {
                 Some(Statistic::NotDone5xx)
             }
+            Self::Complete { who, .. } | Self::Fail { who, .. }
+                if who.is_not_done_without_error =>
+            {
+                Some(Statistic::NotDoneWithoutError)
+            }
             Self::Complete { who, .. } | Self::Fail { who, .. } => {
-                who.is_not_done_without_error.then_some(Statistic::NotDoneWithoutError)
+                who.is_unknown_without_4xx.then_some(Statistic::UnknownWithout4xx)
             }
             Self::Claim(_) | Self::Other => {
                 let is_over_rule_budget = matches!(
@@ -229,6 +238,7 @@ impl Who {
             unauthenticated: None,
             error_status: None,
             is_not_done_without_error: false,
+            is_unknown_without_4xx: false,
         }
     }
 
@@ -351,11 +361,22 @@ impl Note {
 /// Whether the upstream's response looks like a success, such as a 200, but means that nothing was
 /// done. `report` is `Ok` for a final outcome, and `Err` for an execution without one.
 pub(crate) fn is_not_done_without_error(report: Result<&Sealed, &Fail>) -> bool {
-    let (meaning, status) = match report {
+    let (meaning, status) = meaning_and_status(report);
+    status.is_some_and(|status| meaning.is_not_done_without_error(status))
+}
+
+/// Whether the upstream's response leaves the outcome unknown, and is no 4xx.
+pub(crate) fn is_unknown_without_4xx(report: Result<&Sealed, &Fail>) -> bool {
+    let (meaning, status) = meaning_and_status(report);
+    let statistic = Statistic::of_headline(RequestResult::Executed, meaning.headline());
+    statistic == Some(Statistic::Unknown) && matches!(status, Some(..400 | 500..))
+}
+
+const fn meaning_and_status(report: Result<&Sealed, &Fail>) -> (Meaning, Option<u16>) {
+    match report {
         Ok(outcome) => (Meaning::Final(outcome.kind), Some(outcome.status)),
         Err(fail) => (Meaning::Failed(fail.kind), fail.status),
-    };
-    status.is_some_and(|status| meaning.is_not_done_without_error(status))
+    }
 }
 
 /// Whether `reply` answers a retry with a result of which only the status was kept.

@@ -95,14 +95,77 @@ async fn a_steady_share_of_4xx_needs_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_steady_share_of_failures_under_an_observing_rule_is_not_urgent() {
-    let mut api = Api::with(json!({"mode": "observe"})).await;
-    for number in 0..90 {
-        let request = api.message("acme", if number % 5 == 0 { "400" } else { SUCCESS });
-        api.site.send(0, request.unguarded()).await;
-        api.site.pass(1).await;
+async fn under_an_observing_rule_a_steady_share_of_5xx_is_urgent_but_not_one_of_4xx() {
+    for (answer, is_urgent) in [("400", false), ("409", false), ("500", true)] {
+        let mut api = Api::with(json!({"mode": "observe"})).await;
+        for number in 0..90 {
+            let request = api.message("acme", if number % 5 == 0 { answer } else { SUCCESS });
+            api.site.send(0, request.unguarded()).await;
+            api.site.pass(1).await;
+        }
+        assert_eq!(api.urgent().await.is_some(), is_urgent, "{answer}");
+        assert_eq!(api.findings().await.is_empty(), !is_urgent, "{answer}");
     }
-    assert_eq!(api.findings().await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_4xx_of_all_kinds_need_nobody_also_next_to_the_retries_of_a_stuck_key() {
+    let mut api = Api::with(fixed_client()).await;
+    for second in 0..120 {
+        let stuck = api.message("acme", "500").with("idempotency-key", "the-stuck-key");
+        api.site.send(0, stuck).await;
+        for answer in KINDS_OF_4XX {
+            api.send("acme", answer).await;
+        }
+        api.healthy(1).await;
+        if second % 10 == 9 {
+            assert_eq!(api.urgent().await, None, "after {second} s");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_steady_share_of_unclear_successes_is_urgent() {
+    let mut site = Site::open().await;
+    let fields = json!({"outcomes": {"ambiguous": [200]}});
+    site.start_gateway(configuration(&[rule("messages", &fields)])).await;
+    let mut api = Api { site, requests: 0 };
+
+    api.partners(90, 3, "200").await;
+    let text = api.urgent().await.unwrap();
+    assert!(!text.contains("4xx"), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_4xx_of_suspended_accounts_need_nobody() {
+    for answer in ["403", "402"] {
+        let mut api = Api::open().await;
+        for second in 0..400 {
+            api.send(&format!("suspended-{}", second % 30), answer).await;
+            api.healthy(1).await;
+            if second % 20 == 19 {
+                assert_eq!(api.urgent().await, None, "{answer} after {second} s");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_clients_earlier_4xx_do_not_hide_everybodys_incident() {
+    let mut api = Api::open().await;
+    api.send("sync", SUCCESS).await;
+    for _ in 0..60 {
+        for _ in 0..4 {
+            api.send("sync", "422").await;
+        }
+        api.healthy(1).await;
+    }
+    api.healthy(90).await;
+    assert_eq!(api.urgent().await, None);
+
+    api.partners(90, 3, "404").await;
+    let text = api.urgent().await.unwrap_or_default();
+    assert!(text.ends_with("service's 404"), "{text}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -148,6 +211,10 @@ async fn usual_4xx_hide_neither_a_rise_nor_its_end_nor_the_next_rise() {
         }
         let text = api.urgent().await.unwrap_or_default();
         assert!(text.ends_with(&format!("service's {answer}")), "{answer}: {text}");
+        api.partners(90, 7, "400").await;
+        assert_eq!(api.urgent().await, None, "after {answer}");
+
+        // A single client needs longer for enough requests that show the fall.
         api.partners(90, 7, "400").await;
         assert_eq!(api.findings().await, [], "after {answer}");
     }
@@ -244,9 +311,9 @@ async fn while_attempts_keep_failing_only_a_success_ends_an_outage() {
     for (between, pause_s) in [(Some("never"), 30), (Some("400"), 30), (None, 400)] {
         let mut api = Api::open().await;
         api.send("acme", SUCCESS).await;
-        for round in 0..7 {
+        for round in 0..8 {
             api.site.pass(pause_s).await;
-            if round > 3 {
+            if round > 4 {
                 assert_eq!(api.outages().await, [true], "{between:?}, round {round}");
                 assert!(!api.findings().await.is_empty(), "{between:?}, round {round}");
             }
@@ -262,7 +329,8 @@ async fn while_attempts_keep_failing_only_a_success_ends_an_outage() {
             }
         }
 
-        api.site.pass(10).await;
+        // The attempt that never ends fails first.
+        api.site.pass(40).await;
         api.send("acme", SUCCESS).await;
         api.site.pass(20).await;
         assert_eq!(api.outages().await, [false], "{between:?}");

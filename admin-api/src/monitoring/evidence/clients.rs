@@ -22,10 +22,12 @@ const HANG_UPS_PER_ANSWER: u64 = 5;
 
 /// The statistics that a client keeps although they are no [`Setback`]. They tell requests from
 /// their retries, or explain other findings.
-pub(super) const ATTEMPTS: [Statistic; 8] = [
+pub(super) const ATTEMPTS: [Statistic; 10] = [
     Statistic::NotDone5xx,
     Statistic::NotDoneWithoutError,
     Statistic::Failures,
+    Statistic::UnknownWithout4xx,
+    Statistic::ObservedUnknownWithout4xx,
     Statistic::UpstreamErrors,
     Statistic::ReExecutions,
     Statistic::Held,
@@ -143,15 +145,21 @@ impl Client {
 
     /// Keys whose last attempt has ended with a fault.
     pub(super) fn faults(&self) -> Series {
+        Series::sum_of(&[self.guarded_faults(), self.of(&[Statistic::ObservedUnknownWithout4xx])])
+    }
+
+    fn guarded_faults(&self) -> Series {
         self.last_attempts().at_most(&self.attempts_with_fault())
     }
 
-    /// Keys whose last attempt got a 4xx. An observing rule does not report what kind of failure a
-    /// request had, so all of its failures are among them.
+    /// Keys whose last attempt got a 4xx. Under an observing rule, that includes each failure that
+    /// has had no effect.
     pub(super) fn refused(&self) -> Series {
-        let retryable = self.last_attempts().without(&self.faults(), 1);
-        let others = self.of(&[Statistic::RefusedByService, Statistic::ObservedFailed]);
-        Series::sum_of(&[retryable, others])
+        let retryable = self.last_attempts().without(&self.guarded_faults(), 1);
+        let observed = self
+            .of(&[Statistic::ObservedFailed])
+            .without(&self.of(&[Statistic::ObservedUnknownWithout4xx]), 1);
+        Series::sum_of(&[retryable, observed, self.of(&[Statistic::RefusedByService])])
     }
 
     /// The attempts that a retry could follow, unless one has. Statistics do not say what a retry
@@ -162,18 +170,21 @@ impl Client {
             self.with_4xx(Statistic::NotDone),
             self.with_4xx(Statistic::Unknown),
         ]);
-        attempts.without(&self.of(&[Statistic::ReExecutions, Statistic::Held]), 1)
+        attempts.without(&self.of(&[Statistic::ReExecutions]), 1)
     }
 
     pub(super) fn attempts_with_fault(&self) -> Series {
-        let unknown = self.of(&[Statistic::Unknown]).without(&self.with_4xx(Statistic::Unknown), 1);
+        // The retries of a held key get the same error as an attempt without a response.
+        let without_response = self
+            .of(&[Statistic::Result(RequestResult::OutcomeUnknown)])
+            .without(&self.of(&[Statistic::Held]), 1);
         let others = self.of(&[
+            Statistic::UnknownWithout4xx,
             Statistic::NotDone5xx,
             Statistic::NotDoneWithoutError,
-            Statistic::Result(RequestResult::OutcomeUnknown),
             Statistic::Result(RequestResult::UpstreamUnavailable),
         ]);
-        Series::sum_of(&[unknown, others, self.of(&GATEWAY_FAULTS)])
+        Series::sum_of(&[without_response, others, self.of(&GATEWAY_FAULTS)])
     }
 
     /// The part of the responses under `what` that had a 4xx, such as the 429 among `NotDone`, or
@@ -183,7 +194,7 @@ impl Client {
         let other_statuses: &[Statistic] = match what {
             Statistic::RefusedByService => &[],
             Statistic::NotDone => &[Statistic::NotDone5xx, Statistic::NotDoneWithoutError],
-            Statistic::Unknown => &[Statistic::UpstreamErrors],
+            Statistic::Unknown => &[Statistic::UnknownWithout4xx],
             _ => return Series::default(),
         };
         self.of(&[what]).without(&self.of(other_statuses), 1)

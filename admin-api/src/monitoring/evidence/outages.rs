@@ -16,8 +16,7 @@ use latchkey_state::statistics::Statistic::{
 use super::series::{ALWAYS, STEP_S, Series};
 use super::{Evidence, INCIDENT_MIN};
 
-/// The statistics that are kept for each rule as a whole. `Attempts::of_rule` relies on their
-/// order.
+/// The statistics that are kept for each rule as a whole.
 pub(super) const TOTALS: [Statistic; 6] =
     [FirstExecutions, ReExecutions, OverBudget, UpstreamErrors, NotSent, StateFailures];
 
@@ -62,32 +61,24 @@ impl Evidence {
             return None;
         }
 
-        // If all requests reached the service, its errors may be a few scanners' under a rule that
-        // works.
         let not_sent = attempts.not_sent.sum(&time) + attempts.unclaimed.sum(&time);
-        if not_sent == 0
-            && self.are_few(rule, &[UpstreamErrors], &time)
-            && !self.has_only_faults(rule, attempts, &time)
-        {
+        let all_reached_service = not_sent == 0;
+        if all_reached_service && self.may_be_scanners(rule, attempts, &time) {
             return None;
         }
 
-        // Executions of the last seconds may still fail.
-        let since_last = last_s..(self.now_s + 1).saturating_sub(STEP_S);
+        // Gateways that cannot reach Latchkey report that under no rule's name, and only once they
+        // reach it again. So such an outage is always over.
+        let is_latchkey_outage = rule.is_empty();
         let is_latest = attempts.down_buckets.last() == Some(&last_s);
-        let keeps_failing = attempts.failed.still_comes(self.now_s);
-        let goes_on = if keeps_failing {
-            !attempts.has_succeeded(&since_last)
-        } else {
-            !attempts.has_answered(&since_last) && self.now_s <= to_s + SILENT_S
-        };
+        let ongoing =
+            !is_latchkey_outage && is_latest && attempts.goes_on(last_s, to_s, self.now_s);
+
         Some(Outage {
             rule: rule.to_owned(),
             from_s,
             to_s,
-            // An empty rule means that gateways could not reach Latchkey. They report that only
-            // when it is back, so such an outage is over.
-            ongoing: !rule.is_empty() && is_latest && goes_on,
+            ongoing,
             upstream_errors: attempts.upstream_errors.sum(&time),
             not_sent,
             first_executions: attempts.first_executions.sum(&time),
@@ -97,15 +88,20 @@ impl Evidence {
         })
     }
 
-    /// Whether nobody has succeeded within `time`, and enough attempts got a 5xx or no response.
-    /// Each of them counts then, whoever has sent it.
-    fn has_only_faults(&self, rule: &str, attempts: &Attempts, time: &Range<u64>) -> bool {
+    /// Whether a few scanners, and no customers, may have got the service's errors within `time`.
+    fn may_be_scanners(&self, rule: &str, attempts: &Attempts, time: &Range<u64>) -> bool {
+        if !self.are_few(rule, &[UpstreamErrors], time) {
+            return false;
+        }
+
+        // Attempts with a 5xx or without a response are an outage if nobody has succeeded meanwhile,
+        // even if they all came from one unknown caller.
         let clients = self.rules_named(rule).flat_map(|rule| rule.clients.values());
         let faults: u64 = clients.map(|client| client.attempts_with_fault().sum(time)).sum();
         let whole_buckets = time.start + STEP_S..time.end.saturating_sub(STEP_S);
-        faults >= INCIDENT_MIN
-            && !whole_buckets.is_empty()
-            && attempts.successes.sum(&whole_buckets) == 0
+        let nobody_succeeded =
+            !whole_buckets.is_empty() && attempts.successes.sum(&whole_buckets) == 0;
+        faults < INCIDENT_MIN || !nobody_succeeded
     }
 }
 
@@ -130,16 +126,21 @@ struct Attempts {
 
 impl Attempts {
     fn of_rule(evidence: &Evidence, rule: &str) -> Self {
-        let [first_executions, re_executions, over_budget, upstream_errors, not_sent, unclaimed] =
-            TOTALS.map(|what| evidence.total(rule, &[what]));
-        let ran = Series::sum_of([&first_executions, &re_executions]);
+        let total = |what| evidence.total(rule, &[what]);
+        let first_executions = total(FirstExecutions);
+        let re_executions = total(ReExecutions);
+        let upstream_errors = total(UpstreamErrors);
+        let not_sent = total(NotSent);
+        let unclaimed = total(StateFailures);
+
+        let executions = Series::sum_of([&first_executions, &re_executions]);
         let failed = Series::sum_of([&upstream_errors, &not_sent, &unclaimed]);
-        let completed = evidence.total(rule, &[Completions]);
         let successes = Series::sum_of(evidence.rules_named(rule).map(|rule| &rule.successes));
 
         let mut down_buckets = Vec::new();
         for (at_s, failures) in failed.buckets(&ALWAYS) {
-            if 2 * failures >= ran.sum(&(at_s..at_s + 1)) {
+            let bucket = at_s..at_s + 1;
+            if 2 * failures >= executions.sum(&bucket) {
                 down_buckets.push(at_s);
             }
         }
@@ -147,15 +148,29 @@ impl Attempts {
         Self {
             first_executions,
             re_executions,
-            over_budget,
+            over_budget: total(OverBudget),
             upstream_errors,
             not_sent,
             unclaimed,
             failed,
-            completed,
+            completed: total(Completions),
             successes,
             down_buckets,
         }
+    }
+
+    /// Whether an outage goes on at `now_s`. Its last down bucket starts at `last_s`, and its
+    /// failures end at `to_s`.
+    fn goes_on(&self, last_s: u64, to_s: u64, now_s: u64) -> bool {
+        // Executions of the last seconds may still fail.
+        let since_last = last_s..(now_s + 1).saturating_sub(STEP_S);
+
+        // While attempts keep failing, only a success ends it. After that, any answer does, and so
+        // does a long silence.
+        if self.failed.still_comes(now_s) {
+            return !self.has_succeeded(&since_last);
+        }
+        !self.has_answered(&since_last) && now_s <= to_s + SILENT_S
     }
 
     /// Whether a bucket within `time` has a final outcome, and is not down. An attempt that has
@@ -166,8 +181,8 @@ impl Attempts {
             .any(|(at_s, _)| self.down_buckets.binary_search(&at_s).is_err())
     }
 
-    /// Gateways date a success by the start of their report, which can be a bucket too early. So
-    /// the server's own count of outcomes says when the service has answered.
+    /// Whether the service has answered within `time`, and somebody has succeeded. `successes`
+    /// alone could be misleading, because gateways can date a success a bucket too early.
     fn has_succeeded(&self, time: &Range<u64>) -> bool {
         self.has_answered(time) && self.successes.sum(time) > 0
     }
@@ -178,6 +193,9 @@ impl Attempts {
         if self.has_succeeded(&(last_s..next_s)) {
             return gap_s <= WORKING_S;
         }
-        gap_s <= SILENT_S || self.failed.still_comes(next_s - 1)
+
+        let just_before_next_s = next_s - 1;
+        let is_usual_gap = self.failed.still_comes(just_before_next_s);
+        gap_s <= SILENT_S || is_usual_gap
     }
 }

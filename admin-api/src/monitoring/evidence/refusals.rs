@@ -8,7 +8,7 @@ use latchkey_state::statistics::{OTHERS, Statistic};
 use super::clients::{Client, Setback};
 use super::failing::{ByClient, Failing, describe_kinds};
 use super::measures::{CHANGE, ENOUGH, FAILING_SHARE, Mix, high_share, sharp_rise, takes_place_of};
-use super::series::{HOUR_S, MINUTE_S, STEP_S, Series};
+use super::series::{HOUR_S, MINUTE_S, Series};
 use super::traffic::RuleTraffic;
 use super::{Level, RECENT_MINUTES};
 
@@ -18,16 +18,26 @@ const SUCCESSES_BEFORE_NEW: u64 = 3 * ENOUGH;
 /// They stay new for this long. At the start of the remembered day, all refusals look new.
 const NEW_FOR_S: u64 = 12 * HOUR_S;
 
+/// Picks one kind of a client's answers: its refusals, or its declines.
+type Answers = fn(&Client) -> Series;
+
+/// A sharp rise of such answers.
+struct Rise<'a> {
+    since_s: u64,
+    by_client: Vec<(&'a Client, Series)>,
+}
+
 impl RuleTraffic {
     /// The findings about refusals: of the whole rule, and of each client. Declines are judged
     /// apart, so that everyday declines do not hide new refusals.
     pub(super) fn rising_refusals(&self, now_s: u64) -> Vec<Failing<'_>> {
         let mut found = Vec::new();
-        if let Some((since_s, by_client)) = self.rise_for_everybody(Client::declined, now_s) {
+        if let Some(Rise { since_s, by_client }) = self.rise_for_everybody(Client::declined, now_s)
+        {
             let is_decline = |what| Setback::of(what) == Some(Setback::Decline);
             found.push(describe_kinds(Level::Urgent, since_s, &by_client, is_decline));
         }
-        if let Some((since_s, by_client)) = self.rise_for_everybody(Client::refused, now_s) {
+        if let Some(Rise { since_s, by_client }) = self.rise_for_everybody(Client::refused, now_s) {
             found.push(describe(Level::Urgent, since_s, &by_client));
         }
 
@@ -50,26 +60,38 @@ impl RuleTraffic {
 
     /// Since when these `answers` have risen sharply, unless one caller can explain that. Also
     /// returns each client's part.
-    fn rise_for_everybody(
-        &self,
-        answers: fn(&Client) -> Series,
-        now_s: u64,
-    ) -> Option<(u64, Vec<(&Client, Series)>)> {
+    fn rise_for_everybody(&self, answers: Answers, now_s: u64) -> Option<Rise<'_>> {
         // Callers without a name cannot be told from a bot.
-        let (all, by_client) = self.count(|client| match client.name.as_str() {
-            OTHERS => Series::default(),
-            _ => since_known(client, answers(client), now_s),
+        if let Some(rise) = self.rise_without(&[OTHERS], answers, now_s) {
+            return Some(rise);
+        }
+
+        // One client's harmless batch in the morning must not hide the others' incident at noon.
+        let named = self.clients.values().filter(|client| client.name != OTHERS);
+        let most_refused = named.max_by_key(|client| answers(client).total())?;
+        self.rise_without(&[OTHERS, &most_refused.name], answers, now_s)
+    }
+
+    /// Like [`Self::rise_for_everybody`], as if the `ignored` clients had sent nothing.
+    fn rise_without(&self, ignored: &[&str], answers: Answers, now_s: u64) -> Option<Rise<'_>> {
+        let (all, by_client) = self.count(|client| {
+            if ignored.contains(&client.name.as_str()) {
+                return Series::default();
+            }
+            since_known(client, answers(client), now_s)
         });
         let all = Series::sum_of([&all, &answers(&self.dropped_clients)]);
-        let nameless = Series::sum_of(self.clients.get(OTHERS).map(|client| &client.successes));
-        let successes = self.successes.without(&nameless, 1);
+
+        let ignored_clients = ignored.iter().filter_map(|name| self.clients.get(*name));
+        let ignored_successes = Series::sum_of(ignored_clients.map(|client| &client.successes));
+        let successes = self.successes.without(&ignored_successes, 1);
         let since_s = sharp_rise(&all, &successes, now_s)?;
 
         let (leader, leaders_answers) =
             by_client.iter().max_by_key(|(_, own)| own.since(since_s))?;
         if leader.is_shared {
             return takes_place_of(&all, &successes, since_s, now_s)
-                .then_some((since_s, by_client));
+                .then_some(Rise { since_s, by_client });
         }
 
         let of_others = |time| {
@@ -83,9 +105,8 @@ impl RuleTraffic {
         let others_since = of_others(since_s..u64::MAX);
         let are_others_hit =
             others_since.bad >= ENOUGH && others_since.exceeds(others_before, CHANGE);
-        let do_others_succeed =
-            self.successes.since(since_s + STEP_S) > leader.successes.since(since_s + STEP_S);
-        (are_others_hit || !do_others_succeed).then_some((since_s, by_client))
+        let do_others_succeed = !self.successes.without(&leader.successes, 1).has_stopped(now_s);
+        (are_others_hit || !do_others_succeed).then_some(Rise { since_s, by_client })
     }
 }
 
@@ -118,7 +139,13 @@ fn since_known(client: &Client, answers: Series, now_s: u64) -> Series {
     if first_success_s < now_s.saturating_sub(RECENT_MINUTES * MINUTE_S) {
         return answers;
     }
-    answers.latest(answers.since(first_success_s).max(1))
+
+    // The earliest answer stands for the others. With the latest, steady ones would always be new.
+    let mut counted = answers.latest(answers.since(first_success_s));
+    if let Some(earliest_s) = answers.first_from(0).filter(|at_s| *at_s < first_success_s) {
+        counted.add(earliest_s, 1);
+    }
+    counted
 }
 
 fn describe<'a>(level: Level, since_s: u64, by_client: &ByClient<'a>) -> Failing<'a> {

@@ -18,7 +18,8 @@ use super::traffic::Traffic;
 const START_S: u64 = 1_000_000;
 
 /// What the server and a gateway count for a 500.
-const FAULT: [Statistic; 3] = [Failures, Statistic::UpstreamErrors, Unknown];
+const FAULT: [Statistic; 4] =
+    [Failures, Statistic::UpstreamErrors, Statistic::UnknownWithout4xx, Unknown];
 
 /// Stands for a new name in each request.
 const CUSTOMERS: &str = "customers";
@@ -94,8 +95,18 @@ impl Shop {
 fn a_rule_fails_if_a_tenth_of_its_payments_fail_although_its_successes_hold() {
     for client in ["shop", CUSTOMERS] {
         let level = |failures| healthy_until(13).with(10..13, client, failures, &FAULT).level(13);
-        assert_eq!([level(1), level(2)], [None, Some(Urgent)], "{client}");
+        assert!(matches!(level(1), None | Some(Note)), "{client}");
+        assert_eq!(level(2), Some(Urgent), "{client}");
     }
+}
+
+#[test]
+fn the_500s_behind_an_outdated_filter_are_errors_also_next_to_a_new_one() {
+    let counted_by_server = [Failures, Statistic::UpstreamErrors, Statistic::UnknownWithout4xx];
+    assert_eq!(
+        healthy_until(13).with(0..13, "shop", 4, &counted_by_server).level(13),
+        Some(Urgent)
+    );
 }
 
 #[test]

@@ -126,7 +126,11 @@ impl Summary for AllTraffic {
                     client.successes.collapse();
                     client.counts.values_mut().for_each(Series::collapse);
                 });
-                for client in dropped {
+                for mut client in dropped {
+                    // A stranger may be a scanner, so it counts once, as in the present.
+                    if client.successes.total() == 0 {
+                        client.counts.values_mut().for_each(|series| *series = series.latest(1));
+                    }
                     join_all(&mut rule.dropped_clients.counts, &client.counts);
                 }
             }

@@ -23,7 +23,9 @@ use super::orders::{ListedOrder, OrderList};
 use crate::allowances::{Allowances, Share};
 use crate::driver::AddedRuns;
 use crate::incidents::duplicates::Duplicate;
-use crate::statistics::{Names, Statistic, Statistics, is_not_done_without_error, seconds};
+use crate::statistics::{
+    Names, Statistic, Statistics, is_not_done_without_error, is_unknown_without_4xx, seconds,
+};
 use crate::tables::buffered::Buffered;
 
 /// How many leading bytes of an order's identity name it in the list of orders that were paid
@@ -137,6 +139,9 @@ impl<'a> Tally<'a> {
 
     /// Counts a response that looks like a success, such as a 200, but means that nothing was done.
     pub(super) fn add_response(&self, run: &ObservedRun) {
+        if is_unknown_without_4xx(run.result.as_ref()) {
+            self.count(&run.claim.subject, Statistic::ObservedUnknownWithout4xx, 1);
+        }
         if is_not_done_without_error(run.result.as_ref()) {
             self.count(&run.claim.subject, Statistic::NotDoneWithoutError, 1);
         }
