@@ -287,7 +287,7 @@ lints! {
         => "Enable the filter on the route. If the route should be unguarded, set its \
          `metadata.filter_metadata.latchkey.rule` to `off`.";
     RuleUnreached = ("rule-unreached", Warning):
-        "This part of the rule guards nothing. If your payments arrive under another path or host, \
+        "This part of the rule guards nothing. If your requests arrive under another path or host, \
          their retries run again."
         => "Name the path and the host that clients send, before any rewrite. Compare the rule \
             with the list of routes. A rule without a path only guards routes that name it in \

@@ -35,7 +35,8 @@ impl Task {
     /// The keys of a `selection` that the dialog sends. `force` includes running keys.
     ///
     /// A release leaves out the keys that must wait. If their wait ended while the dialog was open,
-    /// the server would release more keys than the button has named.
+    /// the server would release more keys than the button has named. It also leaves out those that
+    /// [`stand_apart`].
     #[must_use]
     pub fn keys_to_send(self, selection: &[KeySummary], force: bool) -> Vec<&KeySummary> {
         if self != Self::Decide(KeyAction::Release) {
@@ -43,7 +44,9 @@ impl Task {
         }
 
         let is_forced = |key: &KeySummary| force && key.may_run_until_us.is_none();
-        selection.iter().filter(|key| !key.must_wait() || is_forced(key)).collect()
+        let are_some_apart = stand_apart(selection) > 0;
+        let others = selection.iter().filter(|key| !(are_some_apart && key.earlier_unknown));
+        others.filter(|key| !key.must_wait() || is_forced(key)).collect()
     }
 
     /// The button that sends `count` keys of a selection. It says "up to" for a decision, because
@@ -57,6 +60,15 @@ impl Task {
             Self::Keep => self.phrase(Some(&keys)),
         }
     }
+}
+
+/// How many keys of a `selection` have an earlier attempt that may have gone through, while the
+/// others have none. What an operator knows about an incident says nothing about those attempts, so
+/// such keys are released only among themselves.
+#[must_use]
+pub fn stand_apart(selection: &[KeySummary]) -> usize {
+    let count = selection.iter().filter(|key| key.earlier_unknown).count();
+    if count == selection.len() { 0 } else { count }
 }
 
 /// The name of an action.
@@ -166,6 +178,16 @@ mod tests {
         assert_eq!(sent(release, true), ["ready", "running"]);
         assert_eq!(sent(Task::Keep, false).len(), 3);
         assert_eq!(release.selection_button(163), "Release up to 163 keys");
+    }
+
+    #[test]
+    fn keys_with_an_earlier_unknown_attempt_are_released_only_among_themselves() {
+        let twice = KeySummary { earlier_unknown: true, ..key("twice", KeyState::Held) };
+        let release = Task::Decide(KeyAction::Release);
+
+        let mixed = [twice.clone(), key("once", KeyState::Held)];
+        assert_eq!(release.keys_to_send(&mixed, true), [&mixed[1]]);
+        assert_eq!(release.keys_to_send(&[twice.clone(), twice], false).len(), 2);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use futures_util::future::try_join_all;
-use latchkey_api::keys::{KeyState, KeySummary};
+use latchkey_api::keys::{Cause, KeyState, KeySummary};
 use latchkey_api::outages::{Outage, OutageList, OutageQuery, WaitingClient};
 use latchkey_api::statistics::{By, Whole};
 use latchkey_core::key::identity::Identity;
@@ -105,8 +105,12 @@ pub(super) async fn describe(
         outage.is_limited = now.is_some_and(|sums| sums.over_budget > 0);
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
-        outage.keys_from_us = keys.iter().map(|key| key.attempt_at_us).min();
-        outage.keys_until_us = keys.iter().map(|key| key.attempt_at_us).max();
+
+        let own_keys = keys.iter().filter(|key| has_failed_during(key, &outage));
+        let attempts_us: Vec<_> = own_keys.map(|key| key.attempt_at_us).collect();
+        outage.keys_from_us = attempts_us.iter().min().copied();
+        outage.keys_until_us = attempts_us.iter().max().copied();
+
         outage.clients = clients;
         outage.summary = summary::sentences(&outage, now.map_or(0, |sums| sums.re_executions));
         outages.push(outage);
@@ -123,6 +127,20 @@ fn has_met(key: &KeySummary, outage: &Outage) -> bool {
     key.rule == outage.rule
         && key.created_at_us / 1_000_000 < outage.to_s
         && counted_by_s >= outage.from_s
+}
+
+/// Whether the last attempt of a `key` that has met `outage` belongs to that outage. An older key
+/// can change during an outage too, as when a retry finds that its gateway was lost. It must not
+/// stretch the outage's period over other incidents.
+fn has_failed_during(key: &KeySummary, outage: &Outage) -> bool {
+    let began_s = key.attempt_at_us / 1_000_000;
+    if began_s + STORE_TIMEOUT.as_secs() >= outage.from_s {
+        return began_s < outage.to_s;
+    }
+
+    // A slow attempt begins before the outage. Its end is the last change of its stuck key.
+    let is_lost = key.cause == Some(Cause::GatewayLost.into());
+    key.stuck && !is_lost && key.changed_at_us / 1_000_000 < outage.to_s
 }
 
 /// Whether the key's last attempt got no response, a 429 or a 5xx. A declined payment also waits

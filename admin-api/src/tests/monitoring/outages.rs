@@ -131,6 +131,29 @@ async fn keys_belong_to_an_outage_that_begins_while_the_store_writes_them() {
 }
 
 #[tokio::test]
+async fn an_outage_leads_to_its_slow_attempts_but_not_to_a_lost_key_that_is_retried_meanwhile() {
+    let world = World::start().await;
+    world.claim("lost", OnAmbiguous::Hold).await;
+    world.clock.advance(600 * SECOND_US);
+    world.hold("older").await;
+    world.clock.advance(600 * SECOND_US);
+
+    let mut slow = Vec::new();
+    for nth in 0..12 {
+        slow.push(world.claim(&format!("order-{nth}"), OnAmbiguous::Hold).await);
+    }
+    world.clock.advance(20 * SECOND_US);
+    world.gateway(vec![FilterEvent::Claim(claim("lost", OnAmbiguous::Hold, 2))]).await;
+    let failures = slow.iter().map(|ticket| FilterEvent::Fail(fail(ticket, FailKind::Ambiguous)));
+    world.gateway(failures.collect()).await;
+    world.endpoint.flush(false).await.unwrap();
+
+    let query = outages(&world).await.outages[0].keys_query().unwrap();
+    let period = format!("from_us={}&until_us={}", query.from_us.unwrap(), query.until_us.unwrap());
+    assert_eq!(world.get(&format!("/keys?{period}")).await["total"], 12);
+}
+
+#[tokio::test]
 async fn a_raised_budget_lets_more_retries_run_on_all_servers_until_it_ends() {
     let (world, mut log) = (World::start().await, Log::default());
     let orders = (0..300).map(|nth| (format!("order-{nth}"), 1)).collect();

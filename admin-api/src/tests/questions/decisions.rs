@@ -140,10 +140,10 @@ async fn an_order_that_another_key_has_paid_is_resolved_but_not_released() {
         ask(&mut asker).await;
         if answer == "done" {
             assert!(matches!(record(&world, "a").await.state, State::Completed { .. }));
-            assert!(questions(&world, "a").await.answers[0].result.contains("paid twice"));
+            assert!(questions(&world, "a").await.answers[0].result.contains("may have run twice"));
             assert_eq!(world.driver.counts().await.unwrap().suspected_duplicates, 1);
         } else {
-            assert!(why_left_to_person(&world, "a").await.contains("paid with another key"));
+            assert!(why_left_to_person(&world, "a").await.contains("succeeded with another key"));
         }
     }
 }

@@ -205,7 +205,7 @@ async fn a_line_that_could_be_about_another_key_decides_nothing() {
     check_all([
         case("a deposit", "p1;A1;Paid", Held("succeeded with another key"))
             .after(Before::OrderPaidWithAnotherKey),
-        case("paid meanwhile", "p1;A1;Failed", Held("paid with another key"))
+        case("paid meanwhile", "p1;A1;Failed", Held("succeeded with another key"))
             .after(Before::OrderPaidWithAnotherKey),
         case("the exact name", "p1;@upstream;Paid", Resolved)
             .after(Before::OrderPaidWithAnotherKey)

@@ -16,6 +16,17 @@ const GET_A_LABEL: &str = "This key has no label. For future requests, give the 
     `\"label_repeats\": true`, unless that value names exactly one operation.";
 
 impl KeySummary {
+    /// Warns that a search for the last attempt is not enough. `time` writes a time for people.
+    pub fn earlier_attempt_warning(&self, time: impl Fn(u64) -> String) -> Option<String> {
+        self.earlier_unknown.then(|| {
+            format!(
+                "An earlier attempt may have gone through, so search from {} on. The request ID \
+                 is only that of the last attempt.",
+                time(self.created_at_us)
+            )
+        })
+    }
+
     /// How to get a label, if this key lacks one. Orders and sessions have names of their own.
     #[must_use]
     pub fn label_advice(&self) -> Option<&'static str> {

@@ -157,7 +157,8 @@ impl StuckGroup {
             namespace: Some(self.namespace.clone()),
             rule: Some(self.rule.clone()),
             method: Some(self.method.clone()),
-            path: Some(self.path.clone()),
+            // An id that all paths share can be personal data, and a query gets into logs.
+            path: Some(without_ids(&self.path)),
             state: if is_running { Some(KeyState::InProgress) } else { list.state },
             status: self.status,
             // A status implies its cause.
@@ -169,6 +170,18 @@ impl StuckGroup {
             cursor: None,
             ..list.clone()
         }
+    }
+
+    /// Whether `self` is the `earlier` group, which may have gained or lost keys since.
+    #[must_use]
+    pub fn continues(&self, earlier: &Self) -> bool {
+        let without_period = |group: &Self| KeyQuery {
+            from_us: None,
+            until_us: None,
+            ..group.query(&KeyQuery::default())
+        };
+        let periods_overlap = self.from_us <= earlier.until_us && earlier.from_us <= self.until_us;
+        periods_overlap && without_period(self) == without_period(earlier)
     }
 
     /// The endpoint for people, such as `POST /v1/messages`, or else the rule.

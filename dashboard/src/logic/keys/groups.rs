@@ -16,6 +16,15 @@ pub fn origin(group: &StuckGroup, all: &[StuckGroup]) -> Option<String> {
     }
 }
 
+/// Puts `groups` into the order of those that are `shown`, unless one of them is new. Otherwise two
+/// growing incidents would swap their buttons under the pointer.
+pub fn keep_order(groups: &mut [StuckGroup], shown: &[StuckGroup]) {
+    let place = |group: &StuckGroup| shown.iter().position(|earlier| group.continues(earlier));
+    if groups.iter().all(|group| place(group).is_some()) {
+        groups.sort_by_cached_key(place);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use latchkey_api::keys::stuck_groups::stuck_groups;
@@ -23,6 +32,21 @@ mod tests {
 
     use super::*;
     use crate::logic::gateways::tests::key;
+
+    #[test]
+    fn a_group_keeps_its_row_when_it_outgrows_another() {
+        let of_rule = |rule: &str| KeySummary { rule: rule.to_owned(), ..key("a", KeyState::Held) };
+        let [first, second, new] = ["first", "second", "new"].map(of_rule);
+        let shown = stuck_groups([&first, &first, &second]);
+        let top_rule = |keys: &[&KeySummary]| {
+            let mut groups = stuck_groups(keys.iter().copied());
+            keep_order(&mut groups, &shown);
+            groups[0].rule.clone()
+        };
+
+        assert_eq!(top_rule(&[&first, &second, &second]), "first");
+        assert_eq!(top_rule(&[&first, &second, &new, &new]), "new");
+    }
 
     #[test]
     fn a_rule_or_a_namespace_is_only_named_if_groups_differ_in_it() {

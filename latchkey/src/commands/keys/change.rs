@@ -13,6 +13,7 @@ use latchkey_api::Open;
 use latchkey_api::access::{Me, Role};
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::doubts::{DoubtKind, kinds};
+use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Release,
     Resolve, Selected, SuppliedResponse,
@@ -161,7 +162,7 @@ pub(super) fn change_keys(
     let client = Client::new(&change.server)?;
     check_role(&client)?;
 
-    let Selection { keys, now_us } = select(&client, which, wanted.action)?;
+    let Selection { keys, now_us, .. } = select(&client, which, wanted.action)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
     }
@@ -218,10 +219,11 @@ pub(super) fn dry_run(
     wanted: &Wanted,
 ) -> Result<(), Failure> {
     let client = Client::new(&change.server)?;
-    let Selection { keys, now_us } = select(&client, which, wanted.action)?;
+    let Selection { keys, now_us, more } = select(&client, which, wanted.action)?;
 
     if change.server.json {
-        let preview = serde_json::json!({ "keys": keys, "stuck_groups": stuck_groups(&keys) });
+        let preview =
+            serde_json::json!({ "keys": keys, "stuck_groups": stuck_groups(&keys), "more": more });
         print_json(&preview.to_string());
     } else if keys.is_empty() {
         print("No matching keys.\n");
@@ -230,6 +232,18 @@ pub(super) fn dry_run(
         print(&plan(&keys, wanted.action, wanted.force));
     }
     print_aside("Nothing was changed.\n");
+
+    let attempts_us = || keys.iter().map(|key| key.attempt_at_us);
+    if which.keys.is_empty() && which.deprecated.client_key.is_none() && !keys.is_empty() {
+        // With a fixed period, the command selects no request that began after this preview.
+        let period = KeyQuery {
+            from_us: attempts_us().min(),
+            until_us: attempts_us().max(),
+            ..which.filters.query()
+        };
+        let command = groups::release_command(&period, &change.server);
+        print_aside(&format!("To release them:\n  {command}\n"));
+    }
     Ok(())
 }
 
@@ -246,8 +260,8 @@ fn select(client: &Client, which: &Which, action: KeyAction) -> Result<Selection
     let left_out = selection.keys.extract_if(.., |key| key.earlier_unknown).count();
     if left_out > 0 {
         print_aside(&format!(
-            "{} left out: an earlier attempt may have gone through. To see which, add \
-             --earlier-unknown true --dry-run.\n",
+            "{} left out: an earlier attempt may have gone through. To select only such keys, add \
+             --earlier-unknown true.\n",
             many(left_out as u64, "key")
         ));
     }
@@ -257,7 +271,8 @@ fn select(client: &Client, which: &Which, action: KeyAction) -> Result<Selection
 /// Everything about one key, or a table of several with their groups.
 fn describe(client: &Client, keys: &[KeySummary], now_us: u64) -> Result<String, Failure> {
     if let [key] = keys {
-        return Ok(details::with_latest_tries(&find::detail(client, &key.identity, None)?.body));
+        let detail = find::detail(client, &key.identity, None)?.body;
+        return Ok(details::with_latest_tries(&detail) + &details::earlier_attempt_warning(key));
     }
 
     let is_wide = false;

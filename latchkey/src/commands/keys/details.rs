@@ -284,10 +284,16 @@ pub(super) fn lookup_advice(key: &KeySummary) -> String {
         "\nLook for this request in your service's records, by its label, path, time or request \
          id. {TRY_A_SUCCESS}\n"
     );
+    advice += &earlier_attempt_warning(key);
     if let Some(label_advice) = key.label_advice() {
         advice += &format!("{label_advice}\n");
     }
     advice
+}
+
+/// A line about an earlier attempt that may have gone through. Empty if there is none.
+pub(super) fn earlier_attempt_warning(key: &KeySummary) -> String {
+    key.earlier_attempt_warning(text::time).map(|warning| warning + "\n").unwrap_or_default()
 }
 
 /// What a state means, in few words.

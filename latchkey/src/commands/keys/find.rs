@@ -55,6 +55,8 @@ pub(super) struct Selection {
     pub(super) keys: Vec<KeySummary>,
     /// The store's time.
     pub(super) now_us: u64,
+    /// Whether more keys match than one selection takes.
+    pub(super) more: bool,
 }
 
 /// Everything about the key that `name` names, or is a part of.
@@ -186,7 +188,7 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Fail
         return Err(Failure::Usage(why.to_owned()));
     }
 
-    let mut selection = Selection { keys: Vec::new(), now_us: 0 };
+    let mut selection = Selection { keys: Vec::new(), now_us: 0, more: false };
     for name in names {
         let (key, now_us) = if is_identity(name) {
             let detail = detail(client, name, None)?.body;
@@ -211,11 +213,23 @@ fn stuck_keys(client: &Client, filters: &Filters) -> Result<Selection, Failure> 
         return Err(Failure::Usage(why.to_owned()));
     }
 
+    // In the first release's flags, these two are a key's name that lacks its `--key`.
+    let name = Filters {
+        namespace: filters.namespace.clone(),
+        client: filters.client.clone(),
+        ..Filters::default()
+    };
+    if filters.namespace.is_some() && *filters == name {
+        let why = "With --namespace, name a key with --key, or add a filter such as --rule.";
+        return Err(Failure::Usage(why.to_owned()));
+    }
+
     let page = all(client, KeyQuery { stuck: Some(true), ..filters.query() })?.body;
-    if page.more || page.total > page.keys.len() {
+    let more = page.more || page.total > page.keys.len();
+    if more {
         print_aside("These are not all keys that match. Repeat the command for the others.\n");
     }
-    Ok(Selection { keys: page.keys, now_us: page.now_us })
+    Ok(Selection { keys: page.keys, now_us: page.now_us, more })
 }
 
 /// The identity of the key with exactly this `name`.

@@ -4,26 +4,47 @@
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::list::{KeyPage, KeyQuery};
 use latchkey_api::keys::stuck_groups::{EARLIER_UNKNOWN, StuckGroup, stuck_groups};
+use latchkey_api::text::quoted;
 
+use crate::commands::shared::arguments::ServerArguments;
 use crate::text;
 
 /// The groups of a list, each with the command that previews its release. `query` is the list's.
-pub(super) fn of_list(page: &KeyPage, query: &KeyQuery) -> String {
+pub(super) fn of_list(page: &KeyPage, query: &KeyQuery, server: &ServerArguments) -> String {
     if page.stuck_groups.is_empty() {
         return String::new();
     }
 
+    // `release` lacks these filters, so its command would select more keys than the group has.
+    let can_release_by_filters =
+        query.needs_approval.is_none() && query.asking.is_none() && query.attempt_min.is_none();
+
     let mut output = "\nGroups of stuck keys:\n".to_owned();
     for group in &page.stuck_groups {
-        let flags = group.query(query).filter_flags(text::time);
         output += &describe(group, page.now_us);
-        output += &format!("  latchkey keys release --dry-run{}\n", text::shown(&flags));
+        if can_release_by_filters {
+            output += &format!("  {} --dry-run\n", release_command(&group.query(query), server));
+        }
     }
 
     if let Some(missing) = page.missing_from_groups() {
         output += &format!("{missing}\n");
     }
     output
+}
+
+/// The command that releases the stuck keys that match `query`, on the same `server`.
+pub(super) fn release_command(query: &KeyQuery, server: &ServerArguments) -> String {
+    let mut command = format!("latchkey keys release{}", query.filter_flags(text::time));
+    if let Some(url) = &server.server {
+        command += &format!(" --server {}", quoted(url));
+    }
+    for (flag, file) in [("--ca-file", &server.ca_file), ("--token-file", &server.token_file)] {
+        if let Some(file) = file {
+            command += &format!(" {flag} {}", quoted(&file.to_string_lossy()));
+        }
+    }
+    text::shown(&command).to_string()
 }
 
 /// All groups among the `keys` of a change.

@@ -35,7 +35,7 @@ pub struct KeepArguments {
 pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Result<(), Failure> {
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
-    let Selection { keys, now_us } = find::selected(&client, which)?;
+    let Selection { keys, now_us, .. } = find::selected(&client, which)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
     }

@@ -118,7 +118,7 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
     }
 
     if arguments.stuck && page.total > 1 && !arguments.watched.server.json {
-        print_aside(&groups::of_list(&page, &query));
+        print_aside(&groups::of_list(&page, &query, &arguments.watched.server));
     }
     Ok(())
 }

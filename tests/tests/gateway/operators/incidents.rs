@@ -71,14 +71,16 @@ async fn the_printed_command_releases_one_incident_and_no_other_key() {
 
         let printed = list.lines().find(|line| line.contains("messages/{id}' --status 500"));
         let printed = printed.with_context(|| list.clone())?.replace('\'', "");
-        let mut command: Vec<_> = printed.split_whitespace().skip(1).collect();
+        let command: Vec<_> = printed.split_whitespace().skip(1).collect();
         let preview = succeed(act, &operator, &command)?;
         ensure!(preview.contains("one group") && preview.contains(", 5 keys"), "{preview}");
         check_problem(&act.send(&incident[0]).await?, 409, OUTCOME_UNKNOWN)?;
 
         next_second(act, &operator).await?;
         others.push(fail(act, upstream, "messages", "late-0", 500).await?);
-        command.retain(|word| *word != "--dry-run");
+        let printed = preview.lines().find(|line| line.starts_with("  latchkey keys release"));
+        let printed = printed.with_context(|| preview.clone())?.replace('\'', "");
+        let mut command: Vec<_> = printed.split_whitespace().skip(1).collect();
         command.extend(["--reason", "bad deploy", "--yes"]);
         succeed(act, &operator, &command)?;
 
@@ -111,6 +113,8 @@ async fn a_release_by_status_leaves_out_a_key_whose_earlier_attempt_may_have_run
         let (code, output) = run(act, &operator.token, &release)?;
         ensure!(code == Some(1) && output.contains("1 key left out"), "{code:?}: {output}");
         ensure!(operator.find(act, "twice").await?["stuck"] == true);
+        let shown = succeed(act, &operator, &["keys", "show", "twice"])?;
+        ensure!(shown.contains("An earlier attempt may have gone through, so search"), "{shown}");
 
         succeed(act, &operator, &[&release[..], &["--earlier-unknown", "true"]].concat())?;
         ensure!(operator.find(act, "twice").await?["released"] == true);

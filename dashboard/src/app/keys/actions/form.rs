@@ -48,6 +48,8 @@ pub(super) fn ActionForm(
         if is_risky || has_doubts { "danger" } else { "primary" }
     };
     let is_selection = acting.is_selection();
+    // A single key's group has the warning about its earlier attempt.
+    let shows_groups = is_selection || keys.iter().any(|key| key.earlier_unknown);
     let to_send = Memo::new(move |_| acting.keys_to_send().len());
     let button_text = move || {
         if acting.busy.get() {
@@ -72,7 +74,7 @@ pub(super) fn ActionForm(
 
     view! {
         <form on:submit=on_submit>
-            {is_selection.then(|| view! { <SelectedGroups app /> })}
+            {shows_groups.then(|| view! { <SelectedGroups app /> })}
             {fields}
             <LeftOut app to_send />
             <ReasonField reason=acting.reason list_id="reasons" suggestions />

@@ -12,7 +12,7 @@ use crate::app::keys::groups::{GroupNotes, title};
 use crate::app::widgets::badges::{KeyBadge, StateBadge};
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::Notice;
-use crate::logic::actions::label;
+use crate::logic::actions::{Task, label, stand_apart};
 use crate::logic::keys::groups::origin;
 use crate::logic::words::Tone;
 use crate::logic::{time, words};
@@ -120,8 +120,18 @@ pub(super) fn LeftOut(
     to_send: Memo<usize>,
 ) -> impl IntoView {
     let selected = app.acting.keys.with_untracked(Vec::len);
+    let is_release = app.acting.task.get_untracked() == Task::Decide(KeyAction::Release);
+    let apart =
+        if is_release { app.acting.keys.with_untracked(|keys| stand_apart(keys)) } else { 0 };
+
+    let earlier_unknown = (apart > 0).then(|| {
+        let title = format!("This release leaves out {}", words::keys(apart));
+        let detail = "An earlier attempt of these keys may have gone through. Check them, and \
+                      release their group on its own.";
+        view! { <div id="earlier-unknown"><Notice tone=Tone::Warn title detail /></div> }
+    });
     let waiting = move || {
-        let count = selected.checked_sub(to_send.get()).filter(|count| *count > 0)?;
+        let count = selected.checked_sub(to_send.get() + apart).filter(|count| *count > 0)?;
         let title =
             format!("{} of {} must still wait", time::count(count as u64), words::keys(selected));
         let detail = "This release leaves out keys on which your service may still be working.";
@@ -137,7 +147,7 @@ pub(super) fn LeftOut(
         Some(view! { <div id="beyond-selection"><Notice tone=Tone::Warn title detail /></div> })
     };
 
-    view! { {live(waiting)}{live(beyond)} }
+    view! { {earlier_unknown}{live(waiting)}{live(beyond)} }
 }
 
 /// What `action` does to the `keys` that are in `state`.

@@ -13,7 +13,7 @@ use crate::app::widgets::live::live;
 use crate::app::widgets::notices::FailureAlert;
 use crate::logic::failure::Failure;
 use crate::logic::filters;
-use crate::logic::keys::groups::origin;
+use crate::logic::keys::groups::{keep_order, origin};
 use crate::logic::route::Route;
 
 /// Further groups are folded, so that they do not push the keys off the screen.
@@ -30,12 +30,11 @@ pub(super) struct ListedGroups {
 }
 
 impl ListedGroups {
-    pub(super) fn of(page: &KeyPage, list: &KeyQuery) -> Self {
-        Self {
-            list: list.clone(),
-            groups: page.stuck_groups.clone(),
-            missing: page.missing_from_groups(),
-        }
+    /// The groups of the next `page`, in the order of these.
+    pub(super) fn updated(&self, page: &KeyPage, list: &KeyQuery) -> Self {
+        let mut groups = page.stuck_groups.clone();
+        keep_order(&mut groups, &self.groups);
+        Self { list: list.clone(), groups, missing: page.missing_from_groups() }
     }
 
     /// The query for the keys of the group at `index`.

@@ -131,7 +131,7 @@ impl Page {
         }
 
         self.app.sync_clock(page.now_us);
-        let stuck_groups = ListedGroups::of(&page, &query);
+        let stuck_groups = self.stuck_groups.with_untracked(|shown| shown.updated(&page, &query));
         if self.stuck_groups.with_untracked(|before| *before != stuck_groups) {
             self.stuck_groups.set(stuck_groups);
         }

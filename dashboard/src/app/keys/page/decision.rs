@@ -15,6 +15,7 @@ use crate::app::widgets::confirm::{ConfirmButton, Question, RequestBody};
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::Notice;
 use crate::app::widgets::text::with_code;
+use crate::app::widgets::times::date_and_time;
 use crate::logic::actions::{button, hindrance, is_offered, needs_decision};
 use crate::logic::keys::remedies::remedies;
 use crate::logic::keys::{headline, tool_links};
@@ -54,9 +55,13 @@ fn is_left_to_operator(key: &KeySummary) -> bool {
 /// Where to look the request up. Nothing if its outcome needs no checking.
 fn search_prompt(key: &KeySummary) -> Option<AnyView> {
     if is_left_to_operator(key) {
+        let warning = key.earlier_attempt_warning(date_and_time);
+        let warning =
+            warning.map(|text| view! { <p id="earlier-attempt"><strong>{text}</strong></p> });
         let prompt = view! {
             <div>
                 <p id="decision-title">"Did it go through? Search your service's records."</p>
+                {warning}
                 <p id="try-a-success">{TRY_A_SUCCESS}</p>
             </div>
         };
