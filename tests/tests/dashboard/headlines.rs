@@ -93,11 +93,8 @@ async fn stuck_keys_in_doubt_fit_a_phone_say_how_long_to_wait_and_are_exported()
         anna.sees("time[title$='UTC+1']").await?;
         // A phone of 390 by 844 px, less the bar of its browser.
         anna.size(390, 750).await?;
-        anna.until(
-            "the headline and both answers are on the first screen",
-            &format!("{ON_FIRST_SCREEN} === 3"),
-        )
-        .await?;
+        let fits = "scrollY + document.querySelector('#doubts').getBoundingClientRect().bottom <= innerHeight";
+        anna.until("what to look up, and how long to wait, are on the first screen", fits).await?;
         is_readable(&anna, "key-still-working").await
     })
     .await;

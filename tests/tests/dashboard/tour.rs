@@ -100,7 +100,7 @@ async fn a_double_click_is_a_conflict_a_lost_response_is_stuck_and_a_slow_paymen
         "(async () => { for (;;) { await pay.onclick(); behaviour.onchange() } })(); true",
     )
     .await?;
-    dashboard.sees_text(IN_FLIGHT, "2\n1 running, 1 stuck").await
+    dashboard.sees_text(IN_FLIGHT, "2\nNow: 1 running, 1 stuck").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
