@@ -54,6 +54,12 @@ pub(crate) fn time(at_us: u64) -> String {
     humantime::format_rfc3339_seconds(at).to_string()
 }
 
+/// A time for a command that selects keys: 2026-01-31T23:59:59.123456Z. One second can have many keys.
+pub(crate) fn exact_time(at_us: u64) -> String {
+    let at = UNIX_EPOCH + Duration::from_micros(at_us.min(LAST_US));
+    humantime::format_rfc3339_micros(at).to_string()
+}
+
 pub(crate) fn yes_no(yes: bool) -> String {
     if yes { "yes" } else { "no" }.to_owned()
 }

@@ -66,12 +66,12 @@ pub fn clock_with_day(at_us: u64, now_us: u64, to_local: fn(u64) -> u64) -> Stri
     if is_today { clock(at_s) } else { format!("{} {}", day(at_s), clock(at_s)) }
 }
 
-/// A time as commands read it: `2026-12-30T00:47:39Z`.
+/// A time as commands read it: `2026-12-30T00:47:39.123456Z`.
 #[must_use]
 pub fn utc(at_us: u64) -> String {
     let at_s = at_us / 1_000_000;
     let Date { year, month, day } = Date::of(at_s);
-    format!("{year}-{month:02}-{day:02}T{}Z", clock(at_s))
+    format!("{year}-{month:02}-{day:02}T{}.{:06}Z", clock(at_s), at_us % 1_000_000)
 }
 
 /// The name of the local zone at `at_s`: `UTC`, `UTC+1` or `UTC-3:30`.

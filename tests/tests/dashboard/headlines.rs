@@ -10,11 +10,6 @@ use super::stand::{Seat, prove, prove_with};
 
 const HEADLINE: &str = ".state-line .badge";
 
-/// How many of the headline and the two answers you can see without scrolling.
-const ON_FIRST_SCREEN: &str =
-    "[...document.querySelectorAll('.state-line .badge, [data-act=resolve], [data-act=release]')]
-    .filter(it => scrollY + it.getBoundingClientRect().bottom <= innerHeight).length";
-
 /// A download leaves the page, where the test cannot follow it. So the page keeps the file instead.
 const KEEP_FILE: &str = "URL.createObjectURL = file => { window.file = file; return '' };
     HTMLElement.prototype.click = () => {}; true";

@@ -153,7 +153,9 @@ impl KeyDetail {
         if !key.is_plain() || self.rejected_retries == 0 {
             return None;
         }
-        Some(if key.attempt == 1 && !is_resolved {
+        let is_running_or_done =
+            key.state == KeyState::InProgress || key.state == KeyState::Completed;
+        Some(if key.attempt == 1 && is_running_or_done && !is_resolved {
             "Retries were rejected because the first request had not finished yet."
         } else {
             "Retries were rejected while the key had no result. The timeline has its attempts."

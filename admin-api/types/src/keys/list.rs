@@ -60,7 +60,7 @@ pub struct KeyQuery {
     /// Only requests with this method. Empty for rules that do not store requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
-    /// Only requests with this whole path. `{id}` stands for any id, as in `/orders/{id}/pay`.
+    /// Only requests with this whole path. `{id}` stands for any id, as in `/users/{id}/messages`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
     /// Only keys whose last attempt got this status.
@@ -217,7 +217,7 @@ pub struct FoundKeys {
 
 impl KeyQuery {
     /// The filters that `latchkey keys list` and `release` share, as flags for a shell. Each flag
-    /// follows a space. `time` writes a time as the commands read it.
+    /// follows a space. `time` writes a time as the commands read it, to the microsecond.
     pub fn filter_flags(&self, time: impl Fn(u64) -> String) -> String {
         let flags = [
             ("state", self.state.map(|state| state.name().to_owned())),

@@ -75,7 +75,7 @@ pub struct StoredErrors {
     /// Only requests with this method.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
-    /// Only requests with this whole path. `{id}` stands for any id, as in `/orders/{id}/pay`.
+    /// Only requests with this whole path. `{id}` stands for any id, as in `/users/{id}/messages`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
     /// The exact `Location`. A redirect needs it, because services answer successes with redirects too.

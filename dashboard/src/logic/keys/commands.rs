@@ -119,7 +119,7 @@ mod tests {
             format!(
                 "latchkey keys list --path '/a/{{id}}' --status 500 --since {} --sort age --limit 5 \
                  --server http://127.0.0.1",
-                quoted("1970-01-01T00:00:01Z")
+                quoted("1970-01-01T00:00:01.500000Z")
             )
         );
     }

@@ -233,18 +233,34 @@ pub(super) fn dry_run(
     }
     print_aside("Nothing was changed.\n");
 
-    let attempts_us = || keys.iter().map(|key| key.attempt_at_us);
-    if which.keys.is_empty() && which.deprecated.client_key.is_none() && !keys.is_empty() {
-        // With a fixed period, the command selects no request that began after this preview.
-        let period = KeyQuery {
-            from_us: attempts_us().min(),
-            until_us: attempts_us().max(),
-            ..which.filters.query()
-        };
-        let command = groups::release_command(&period, &change.server);
-        print_aside(&format!("To release them:\n  {command}\n"));
+    let is_by_filters = which.keys.is_empty() && which.deprecated.client_key.is_none();
+    if is_by_filters && !keys.is_empty() {
+        print_aside("To release them:\n");
+        for query in fixed_queries(&which.filters.query(), &keys) {
+            print_aside(&format!("  {}\n", groups::release_command(&query, &change.server)));
+        }
     }
     Ok(())
+}
+
+/// Narrows `query` to the period of its `keys`, so that it selects no request that begins later.
+/// A release by period leaves out keys with an earlier unknown attempt, so they get a query of
+/// their own.
+fn fixed_queries(query: &KeyQuery, keys: &[KeySummary]) -> Vec<KeyQuery> {
+    let mut queries = Vec::new();
+    for earlier_unknown in [false, true] {
+        let keys = keys.iter().filter(|key| key.earlier_unknown == earlier_unknown);
+        let attempts_us = keys.map(|key| key.attempt_at_us);
+        let Some(from_us) = attempts_us.clone().min() else { continue };
+
+        queries.push(KeyQuery {
+            from_us: Some(from_us),
+            until_us: attempts_us.max(),
+            earlier_unknown: if earlier_unknown { Some(true) } else { query.earlier_unknown },
+            ..query.clone()
+        });
+    }
+    queries
 }
 
 /// The keys to change.

@@ -6,7 +6,7 @@
 //! text `b`. A *doubt* is the server's warning against a change of the key.
 
 use latchkey_api::keys::MISSING_CONDITION;
-use latchkey_api::keys::lookup::{TRY_A_SUCCESS, UPSTREAM_KEY_LABEL};
+use latchkey_api::keys::lookup::{HOW_TO_SEARCH, TRY_A_SUCCESS, UPSTREAM_KEY_LABEL};
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::orders::{self, OrderTry};
 use latchkey_api::keys::{Happening, Headline, KeyDetail, KeyState, KeySummary};
@@ -281,8 +281,7 @@ pub(super) fn lookup_advice(key: &KeySummary) -> String {
     }
 
     let mut advice = format!(
-        "\nLook for this request in your service's records, by its label, path, time or request \
-         id. {TRY_A_SUCCESS}\n"
+        "\nLook for this request in your service's records. {HOW_TO_SEARCH}\n{TRY_A_SUCCESS}\n"
     );
     advice += &earlier_attempt_warning(key);
     if let Some(label_advice) = key.label_advice() {

@@ -67,7 +67,7 @@ pub struct EndpointFilters {
     #[arg(long, value_name = "METHOD")]
     pub method: Option<String>,
 
-    /// Only requests with this whole path; {id} stands for any id, as in /orders/{id}/pay
+    /// Only requests with this whole path; {id} stands for any id, as in /users/{id}/messages
     #[arg(long, value_name = "PATH")]
     pub path: Option<String>,
 }

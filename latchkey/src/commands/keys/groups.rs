@@ -35,7 +35,7 @@ pub(super) fn of_list(page: &KeyPage, query: &KeyQuery, server: &ServerArguments
 
 /// The command that releases the stuck keys that match `query`, on the same `server`.
 pub(super) fn release_command(query: &KeyQuery, server: &ServerArguments) -> String {
-    let mut command = format!("latchkey keys release{}", query.filter_flags(text::time));
+    let mut command = format!("latchkey keys release{}", query.filter_flags(text::exact_time));
     if let Some(url) = &server.server {
         command += &format!(" --server {}", quoted(url));
     }

@@ -20,10 +20,14 @@ pub(crate) fn time_us(given: &str) -> Result<u64, &'static str> {
     u64::try_from(since_epoch.as_micros()).map_err(|_| invalid)
 }
 
-/// The same for the end of a period. Times are shown in whole seconds, so the last second counts in
-/// full.
+/// The same for the end of a period. People see whole seconds, so the last second counts in full. A
+/// time with a fraction, as in the commands that we print, is exact.
 pub(crate) fn until_us(given: &str) -> Result<u64, &'static str> {
     let at_us = time_us(given)?;
+    let has_fraction = humantime::parse_rfc3339(given).is_ok() && given.contains('.');
+    if has_fraction {
+        return Ok(at_us);
+    }
     Ok(at_us - at_us % SECOND_US + SECOND_US - 1)
 }
 
@@ -56,4 +60,17 @@ pub(crate) fn day(given: &str) -> Result<String, &'static str> {
     let mut text = humantime::format_rfc3339_seconds(time).to_string();
     text.truncate("2026-11-01".len());
     Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_period_ends_with_its_last_second_unless_the_time_has_a_fraction() {
+        assert_eq!(until_us("1970-01-01T00:00:07Z"), Ok(7_999_999));
+        for at_us in [7_000_000, 7_000_001, 7_250_000] {
+            assert_eq!(until_us(&crate::text::exact_time(at_us)), Ok(at_us));
+        }
+    }
 }

@@ -31,7 +31,17 @@ fn succeed(act: &Act<'_>, operator: &Operator, arguments: &[&str]) -> anyhow::Re
     Ok(output)
 }
 
-/// Times in commands are whole seconds, so keys can only be told apart across one.
+/// Runs the command that a `preview` ends with.
+fn run_printed_release(act: &Act<'_>, operator: &Operator, preview: &str) -> anyhow::Result<()> {
+    let printed = preview.lines().find(|line| line.starts_with("  latchkey keys release"));
+    let printed = printed.with_context(|| preview.to_owned())?.replace('\'', "");
+    let mut command: Vec<_> = printed.split_whitespace().skip(1).collect();
+    command.extend(["--reason", "bad deploy", "--yes"]);
+    succeed(act, operator, &command)?;
+    Ok(())
+}
+
+/// A key's page shows whole seconds, so a person can only tell keys apart across one.
 async fn next_second(act: &Act<'_>, operator: &Operator) -> anyhow::Result<()> {
     let second = async || {
         let now_us = operator.get(act, "/keys").await?["now_us"].as_u64();
@@ -76,14 +86,11 @@ async fn the_printed_command_releases_one_incident_and_no_other_key() {
         ensure!(preview.contains("one group") && preview.contains(", 5 keys"), "{preview}");
         check_problem(&act.send(&incident[0]).await?, 409, OUTCOME_UNKNOWN)?;
 
-        next_second(act, &operator).await?;
         others.push(fail(act, upstream, "messages", "late-0", 500).await?);
-        let printed = preview.lines().find(|line| line.starts_with("  latchkey keys release"));
-        let printed = printed.with_context(|| preview.clone())?.replace('\'', "");
-        let mut command: Vec<_> = printed.split_whitespace().skip(1).collect();
-        command.extend(["--reason", "bad deploy", "--yes"]);
-        succeed(act, &operator, &command)?;
+        run_printed_release(act, &operator, &preview)?;
 
+        let shown = succeed(act, &operator, &["keys", "show", "new-0"])?;
+        ensure!(!shown.contains("had not finished yet"), "{shown}");
         for request in &incident {
             check_status(&act.send(request).await?, 201)?;
         }
@@ -91,6 +98,22 @@ async fn the_printed_command_releases_one_incident_and_no_other_key() {
             check_problem(&act.send(request).await?, 409, OUTCOME_UNKNOWN)?;
         }
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_of_a_preview_leaves_alone_a_key_that_follows_at_once() {
+    play_scripted(any_mode(), as_it_is, async |act, upstream, _| {
+        let operator = Operator::new(act)?;
+        let previewed = fail(act, upstream, "messages", "seen-1", 500).await?;
+        let preview =
+            succeed(act, &operator, &["keys", "release", "--status", "500", "--dry-run"])?;
+        let later = fail(act, upstream, "messages", "later-1", 500).await?;
+
+        run_printed_release(act, &operator, &preview)?;
+        check_status(&act.send(&previewed).await?, 201)?;
+        check_problem(&act.send(&later).await?, 409, OUTCOME_UNKNOWN)
     })
     .await;
 }
@@ -116,7 +139,10 @@ async fn a_release_by_status_leaves_out_a_key_whose_earlier_attempt_may_have_run
         let shown = succeed(act, &operator, &["keys", "show", "twice"])?;
         ensure!(shown.contains("An earlier attempt may have gone through, so search"), "{shown}");
 
-        succeed(act, &operator, &[&release[..], &["--earlier-unknown", "true"]].concat())?;
+        let preview =
+            succeed(act, &operator, &["keys", "release", "--rule", "payments", "--dry-run"])?;
+        ensure!(preview.contains("--earlier-unknown true"), "{preview}");
+        run_printed_release(act, &operator, &preview)?;
         ensure!(operator.find(act, "twice").await?["released"] == true);
         Ok(())
     })

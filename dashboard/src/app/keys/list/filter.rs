@@ -109,7 +109,7 @@ fn AttemptFilters(page: Page) -> impl IntoView {
         <InputFilter
             page
             label="Path"
-            example="/orders/{id}/pay"
+            example="/users/{id}/messages"
             get=|query| query.path.clone()
             set=|query, text| query.path = given(text)
         />

@@ -3,7 +3,7 @@
 
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
-use latchkey_api::keys::lookup::TRY_A_SUCCESS;
+use latchkey_api::keys::lookup::{HOW_TO_SEARCH, TRY_A_SUCCESS};
 use latchkey_api::keys::{Headline, KeyDetail, KeySummary, MISSING_CONDITION};
 use leptos::prelude::*;
 
@@ -62,6 +62,7 @@ fn search_prompt(key: &KeySummary) -> Option<AnyView> {
             <div>
                 <p id="decision-title">"Did it go through? Search your service's records."</p>
                 {warning}
+                <p id="how-to-search">{HOW_TO_SEARCH}</p>
                 <p id="try-a-success">{TRY_A_SUCCESS}</p>
             </div>
         };
