@@ -39,7 +39,8 @@ pub enum Keys {
     None,
     /// The other store knows at least as much about each key.
     AllInOther,
-    /// The other store lacks only operators' decisions, without which no further retry runs.
+    /// The other store lacks only operators' decisions that a merge leaves out: see
+    /// [`only_adds_decision`].
     SomeDecidedHere,
     /// The other store lacks nothing, but has since released, resolved or deleted a key whose
     /// retries this store stops.
@@ -84,7 +85,8 @@ pub fn only_adds_decision(own: &Record, other: &Record) -> bool {
     // A result is needed if it stops a retry that would run otherwise. But a failure lets its client
     // start again with a new key, which is safe only if no attempt has had an effect.
     let adds_result = results_by_operator(own) > results_by_operator(other);
-    let stops_retry = lets_request_run(other) && (own.has_stored_success() || did_nothing(other));
+    let is_safe = own.may_have_stored_receipt() || did_nothing(other);
+    let stops_retry = lets_request_run(other) && is_safe;
     adds_result && !stops_retry
 }
 

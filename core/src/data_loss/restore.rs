@@ -113,7 +113,7 @@ fn overlooks_attempt(record: &Record, other: &Record) -> bool {
         // If the later attempt did nothing, the failure still holds, and must go on stopping
         // retries.
         State::Completed { by: CompletedBy::Operator, .. } => {
-            !record.has_stored_success() && !did_nothing(other)
+            !record.may_have_stored_receipt() && !did_nothing(other)
         }
         State::Completed { .. } | State::InProgress { .. } | State::Held { .. } => false,
     }

@@ -293,7 +293,11 @@ impl Store {
     }
 
     pub(super) fn resolve_as_failed(&mut self) -> OperatorReply {
-        let outcome = Sealed { status: 402, kind: FinalKind::of(402, None), ..outcome(99) };
+        self.resolve_with(402)
+    }
+
+    pub(super) fn resolve_with(&mut self, status: u16) -> OperatorReply {
+        let outcome = Sealed { status, kind: FinalKind::of(status, None), ..outcome(99) };
         self.operator(self.seen(), OperatorEvent::Resolve { outcome, force: false })
     }
 

@@ -123,6 +123,22 @@ fn a_merge_leaves_out_a_failure_for_a_request_that_may_have_run() {
 }
 
 #[test]
+fn a_redirect_that_may_be_a_receipt_is_merged_like_a_success() {
+    let mut live = Store::new();
+    attempt(&mut live, &claim(1, REEXECUTE), false);
+    let mut copy = live.clone();
+
+    copy.pass(SECOND);
+    copy.resolve_with(302);
+    assert!(!only_adds_decision(copy.the_record(), live.the_record()));
+
+    live.pass(2 * SECOND);
+    attempt(&mut live, &claim(2, REEXECUTE), false);
+    let restored = joined(live.the_record(), copy.the_record());
+    assert!(restored.is_none_or(|record| !record.unresolved()));
+}
+
+#[test]
 fn a_merge_takes_a_result_without_which_a_retry_would_run() {
     let mut live = Store::new();
     granted(live.claim(claim(1, REEXECUTE)));

@@ -274,7 +274,7 @@ async fn add_page(
 /// The maps are by name, because [`Self::merge`] runs again if a server changes the key meanwhile.
 #[derive(Default)]
 struct Conflicts {
-    /// Whether the backup's decisions about keys that the store protects are left out.
+    /// Whether the backup's decisions are left out if they may have been practice.
     distrusts_decisions: bool,
     decisions_left_out: BTreeMap<Name, Key>,
     /// The backup's blocks of the audit log's chain whose names are taken.
@@ -373,7 +373,8 @@ impl Report {
         );
         text += &key_list(
             "Keys that were decided only in the backup, which may have been practice. They stay \
-             as they were. If all were real, repeat the command with --keep-decisions",
+             as they were here, so a retry that could run still can. If all decisions were real, \
+             repeat the command with --keep-decisions",
             &self.decisions_left_out,
         );
 
