@@ -106,8 +106,7 @@ pub(super) async fn describe(
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
 
-        let own_keys = keys.iter().filter(|key| has_failed_during(key, &outage));
-        let attempts_us: Vec<_> = own_keys.map(|key| key.attempt_at_us).collect();
+        let attempts_us = own_attempts_us(&outage, &keys, open.within(scope));
         outage.keys_from_us = attempts_us.iter().min().copied();
         outage.keys_until_us = attempts_us.iter().max().copied();
 
@@ -129,18 +128,41 @@ fn has_met(key: &KeySummary, outage: &Outage) -> bool {
         && counted_by_s >= outage.from_s
 }
 
+/// When the last attempts of the outage's own keys began. `keys` have met it, and `open` are all
+/// open keys.
+///
+/// The period of these attempts selects keys for a release. So it reaches back for a slow attempt
+/// only as far as no other key of the rule began in between.
+fn own_attempts_us<'a>(
+    outage: &Outage,
+    keys: &[&KeySummary],
+    open: impl Iterator<Item = &'a KeySummary>,
+) -> Vec<u64> {
+    let is_own = |key: &KeySummary| has_met(key, outage) && has_failed_during(key, outage);
+    let older_stuck_keys = open.filter(|key| {
+        key.stuck && key.rule == outage.rule && began_before(key, outage) && !is_own(key)
+    });
+    let latest_other_us = older_stuck_keys.map(|key| key.attempt_at_us).max().unwrap_or(0);
+
+    let attempts_us = keys.iter().filter(|key| is_own(key)).map(|key| key.attempt_at_us);
+    attempts_us.filter(|&at_us| at_us > latest_other_us).collect()
+}
+
+fn began_before(key: &KeySummary, outage: &Outage) -> bool {
+    key.attempt_at_us / 1_000_000 + STORE_TIMEOUT.as_secs() < outage.from_s
+}
+
 /// Whether the last attempt of a `key` that has met `outage` belongs to that outage. An older key
 /// can change during an outage too, as when a retry finds that its gateway was lost. It must not
 /// stretch the outage's period over other incidents.
 fn has_failed_during(key: &KeySummary, outage: &Outage) -> bool {
-    let began_s = key.attempt_at_us / 1_000_000;
-    if began_s + STORE_TIMEOUT.as_secs() >= outage.from_s {
-        return began_s < outage.to_s;
+    if !began_before(key, outage) {
+        return key.attempt_at_us / 1_000_000 < outage.to_s;
     }
 
-    // A slow attempt begins before the outage. Its end is the last change of its stuck key.
+    // A slow attempt begins before the outage, and its end is its key's last change.
     let is_lost = key.cause == Some(Cause::GatewayLost.into());
-    key.stuck && !is_lost && key.changed_at_us / 1_000_000 < outage.to_s
+    !key.released && !is_lost && key.changed_at_us / 1_000_000 < outage.to_s
 }
 
 /// Whether the key's last attempt got no response, a 429 or a 5xx. A declined payment also waits

@@ -154,6 +154,27 @@ async fn an_outage_leads_to_its_slow_attempts_but_not_to_a_lost_key_that_is_retr
 }
 
 #[tokio::test]
+async fn an_outage_leads_to_slow_attempts_that_wait_for_a_retry_but_not_past_an_older_stuck_key() {
+    let world = World::start().await;
+    let mut slow = vec![world.claim("slowest", OnAmbiguous::Reexecute).await];
+    world.clock.advance(SECOND_US);
+    world.hold("other-incident").await;
+    world.clock.advance(600 * SECOND_US);
+
+    for nth in 0..12 {
+        slow.push(world.claim(&format!("order-{nth}"), OnAmbiguous::Reexecute).await);
+    }
+    world.clock.advance(20 * SECOND_US);
+    let failures = slow.iter().map(|ticket| FilterEvent::Fail(fail(ticket, FailKind::Ambiguous)));
+    world.gateway(failures.collect()).await;
+    world.endpoint.flush(false).await.unwrap();
+
+    let query = outages(&world).await.outages[0].keys_query().unwrap();
+    let period = format!("from_us={}&until_us={}", query.from_us.unwrap(), query.until_us.unwrap());
+    assert_eq!(world.get(&format!("/keys?{period}")).await["total"], 12);
+}
+
+#[tokio::test]
 async fn a_raised_budget_lets_more_retries_run_on_all_servers_until_it_ends() {
     let (world, mut log) = (World::start().await, Log::default());
     let orders = (0..300).map(|nth| (format!("order-{nth}"), 1)).collect();

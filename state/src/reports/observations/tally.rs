@@ -137,7 +137,8 @@ impl<'a> Tally<'a> {
         );
     }
 
-    /// Counts a response that looks like a success, such as a 200, but means that nothing was done.
+    /// Counts a response that leaves the outcome unknown without being a 4xx, and one that looks
+    /// like a success, such as a 200, but means that nothing was done.
     pub(super) fn add_response(&self, run: &ObservedRun) {
         if is_unknown_without_4xx(run.result.as_ref()) {
             self.count(&run.claim.subject, Statistic::ObservedUnknownWithout4xx, 1);
