@@ -97,6 +97,23 @@ fn a_key_is_shown_by_any_of_its_names() {
 }
 
 #[test]
+fn a_preview_prints_no_command_while_a_request_of_its_period_can_still_get_stuck() {
+    let world = World::start();
+    world.hold("first");
+    let slow = world.claim("slow");
+    world.hold("last");
+    world.claim("later");
+
+    let preview = || world.run(&["keys", "release", "--status", "500", "--dry-run"]).ok().err;
+    let while_running = preview();
+    assert!(while_running.contains("1 other key without a result"), "{while_running}");
+    assert!(!while_running.contains("latchkey keys release"), "{while_running}");
+
+    world.finish("slow", slow, 201);
+    assert!(preview().contains("latchkey keys release --status 500 --since"));
+}
+
+#[test]
 fn a_key_that_has_its_result_still_says_why_retries_were_rejected() {
     let world = World::start();
     let ticket = world.claim("double-click");

@@ -13,12 +13,10 @@ use latchkey_api::Open;
 use latchkey_api::access::{Me, Role};
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::doubts::{DoubtKind, kinds};
-use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Release,
     Resolve, Selected, SuppliedResponse,
 };
-use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::text::many;
 
@@ -212,62 +210,15 @@ fn send_in_chunks(
     Ok(results)
 }
 
-/// Shows what [`change_keys`] would ask you to confirm.
-pub(super) fn dry_run(
-    which: &Which,
-    change: &ChangeArguments,
-    wanted: &Wanted,
-) -> Result<(), Failure> {
-    let client = Client::new(&change.server)?;
-    let Selection { keys, now_us, more } = select(&client, which, wanted.action)?;
-
-    if change.server.json {
-        let preview =
-            serde_json::json!({ "keys": keys, "stuck_groups": stuck_groups(&keys), "more": more });
-        print_json(&preview.to_string());
-    } else if keys.is_empty() {
-        print("No matching keys.\n");
-    } else {
-        print(&describe(&client, &keys, now_us)?);
-        print(&plan(&keys, wanted.action, wanted.force));
-    }
-    print_aside("Nothing was changed.\n");
-
-    let is_by_filters = which.keys.is_empty() && which.deprecated.client_key.is_none();
-    if is_by_filters && !keys.is_empty() {
-        print_aside("To release them:\n");
-        for query in fixed_queries(&which.filters.query(), &keys) {
-            print_aside(&format!("  {}\n", groups::release_command(&query, &change.server)));
-        }
-    }
-    Ok(())
-}
-
-/// Narrows `query` to the period of its `keys`, so that it selects no request that begins later.
-/// A release by period leaves out keys with an earlier unknown attempt, so they get a query of
-/// their own.
-fn fixed_queries(query: &KeyQuery, keys: &[KeySummary]) -> Vec<KeyQuery> {
-    let mut queries = Vec::new();
-    for earlier_unknown in [false, true] {
-        let keys = keys.iter().filter(|key| key.earlier_unknown == earlier_unknown);
-        let attempts_us = keys.map(|key| key.attempt_at_us);
-        let Some(from_us) = attempts_us.clone().min() else { continue };
-
-        queries.push(KeyQuery {
-            from_us: Some(from_us),
-            until_us: attempts_us.max(),
-            earlier_unknown: if earlier_unknown { Some(true) } else { query.earlier_unknown },
-            ..query.clone()
-        });
-    }
-    queries
-}
-
 /// The keys to change.
 ///
 /// Who releases by period or status knows that these attempts did nothing. That says nothing about
 /// a key's earlier attempts, so such a key needs to be asked for.
-fn select(client: &Client, which: &Which, action: KeyAction) -> Result<Selection, Failure> {
+pub(super) fn select(
+    client: &Client,
+    which: &Which,
+    action: KeyAction,
+) -> Result<Selection, Failure> {
     let mut selection = find::selected(client, which)?;
     if action != KeyAction::Release || !which.filters.ignores_earlier_attempts() {
         return Ok(selection);
@@ -285,7 +236,11 @@ fn select(client: &Client, which: &Which, action: KeyAction) -> Result<Selection
 }
 
 /// Everything about one key, or a table of several with their groups.
-fn describe(client: &Client, keys: &[KeySummary], now_us: u64) -> Result<String, Failure> {
+pub(super) fn describe(
+    client: &Client,
+    keys: &[KeySummary],
+    now_us: u64,
+) -> Result<String, Failure> {
     if let [key] = keys {
         let detail = find::detail(client, &key.identity, None)?.body;
         return Ok(details::with_latest_tries(&detail) + &details::earlier_attempt_warning(key));

@@ -9,6 +9,7 @@ mod change;
 mod delete;
 mod deprecated;
 mod details;
+mod dry_run;
 mod end_proposal;
 mod filters;
 mod find;

@@ -4,7 +4,8 @@
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
 
-use super::change::{Overrides, Wanted, change_keys, dry_run};
+use super::change::{Overrides, Wanted, change_keys};
+use super::dry_run::dry_run;
 use super::filters::StatusFilter;
 use super::find::Which;
 use crate::commands::shared::arguments::ChangeArguments;
