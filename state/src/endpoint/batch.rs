@@ -18,6 +18,7 @@ use latchkey_core::wire::{
     Message, TEXT_BYTES_MAX, WireError, decode_operation, encode_reply, with_key_standing,
 };
 
+use super::call_log::CallLog;
 use super::tokens::Access;
 use super::{CallError, Meters, OPERATIONS_MAX, OperationKind, REPLY_BYTES_MAX, ResultKind};
 use crate::statistics::{CountedOperation, Note, Waiting};
@@ -79,6 +80,10 @@ impl Batch {
 
         let (operations, waiting) = envelope.operations.into_iter().map(decode_one).unzip();
         Ok((Self { operations, waiting }, envelope.gateway))
+    }
+
+    pub(super) fn start_log(&self, gateway: Option<&Gateway>) -> CallLog {
+        CallLog::start(&self.operations, gateway)
     }
 
     /// Checks that the `gateway` and all keys are in the caller's namespaces. So a gateway with
@@ -184,6 +189,7 @@ impl Pending {
         applied: Applied,
         seen_stamp: Option<SeenStamp>,
         meters: &Meters,
+        log: &mut CallLog,
     ) -> (Vec<u8>, Vec<Note>) {
         let count = self.0.len();
         let bytes_max = if count > 1 { REPLY_BYTES_MAX } else { usize::MAX };
@@ -212,6 +218,7 @@ impl Pending {
             used_bytes += result.framed_len();
 
             meters.operation(kind, result.kind);
+            log.next_reply(result.kind);
             results.push(result.message);
             notes.extend(result.note);
         }

@@ -16,6 +16,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::TEXT_BYTES_MAX;
 use latchkey_core::wire::state_v1::Gateway;
 use tokio::time::timeout;
+use tracing::Instrument as _;
 
 use super::batch::Batch;
 use super::reports::{self, Call};
@@ -103,8 +104,11 @@ impl Endpoint {
         access: Option<&Access>,
     ) -> Result<Vec<u8>, CallError> {
         let (batch, gateway) = Batch::decode(body)?;
+        let mut log = batch.start_log(gateway.as_ref());
         if let Some(access) = access {
-            batch.check_namespaces(gateway.as_ref(), access)?;
+            batch
+                .check_namespaces(gateway.as_ref(), access)
+                .inspect_err(|error| log.failed(error))?;
         }
 
         let mut gateway_counts = GatewayCounts::default();
@@ -115,13 +119,14 @@ impl Endpoint {
             self.0.gateways.note(gateway, gateways::now());
         }
 
-        self.reject_while_store_is_lost().await?;
+        self.reject_while_store_is_lost().await.inspect_err(|error| log.failed(error))?;
         let (pending, operations) = batch.split(&self.0.asked_rules.read());
-        let (mut applied, took) = self.apply_operations(operations).await?;
+        let result = self.apply_operations(operations).instrument(log.span()).await;
+        let (mut applied, took) = result.inspect_err(|error| log.failed(error))?;
 
         let now = applied.now;
         let incidents = std::mem::take(&mut applied.incidents);
-        let (reply, notes) = pending.encode(applied, seen_stamp, &self.0.meters);
+        let (reply, notes) = pending.encode(applied, seen_stamp, &self.0.meters, &mut log);
         notes.iter().for_each(Note::log);
         self.count_batch(now, took, &notes, &incidents, &gateway_counts);
         Ok(reply)

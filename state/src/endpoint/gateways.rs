@@ -19,7 +19,7 @@ use super::rule_modes::{Configurations, RuleModes};
 pub const GATEWAYS_MAX: usize = 4096;
 
 /// The longest worker id and configuration hash, in bytes: a SHA-512.
-const ID_BYTES_MAX: usize = 64;
+pub(super) const ID_BYTES_MAX: usize = 64;
 
 /// How long a worker counts as live after its last batch. Workers with executions renew their
 /// leases several times within it.

@@ -40,6 +40,7 @@ use crate::{Driver, Incident, StoreError};
 
 mod batch;
 mod body;
+mod call_log;
 mod caller;
 mod calls;
 mod counting;
