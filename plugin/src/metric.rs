@@ -63,7 +63,7 @@ pub enum Metric {
     Unreported,
 }
 
-/// The gauge of requests in flight: claiming their key, running, or storing their outcome.
+/// The gauge of requests in flight: queued, claiming their key, running, or storing their outcome.
 pub const EXECUTIONS_IN_FLIGHT: &str = "latchkey_executions_in_flight";
 
 /// The gauge of requests that have timed out, and only wait for the upstream's late response.

@@ -48,8 +48,11 @@ pub(crate) struct GatewayProcess {
 
 impl GatewayProcess {
     pub(crate) fn start(number: u64, plan: &Plan) -> Self {
+        let gateway = Gateway::new(number, plan.gateway_setup());
+        // So a freeze counts as the worker's own delay.
+        gateway.envoy.keeps_tick_period.set(true);
         Self {
-            gateway: Gateway::new(number, plan.gateway_setup()),
+            gateway,
             cut_off_until_us: 0,
             frozen_until_us: 0,
             crashed_at_us: None,

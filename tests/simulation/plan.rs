@@ -57,6 +57,8 @@ pub(crate) struct Faults {
     pub(crate) after_sending: u8,
     /// How often a server loses its store, freezes, or dies.
     pub(crate) servers: u8,
+    /// Whether each gateway has so few places that requests have to queue.
+    pub(crate) few_places: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -136,6 +138,7 @@ impl Plan {
                 gateways: one_of(random, [0, 0, 3]),
                 after_sending: one_of(random, [0, 5, 15]),
                 servers: one_of(random, [0, 0, 3]),
+                few_places: seed % 6 == 5,
             },
             declines: one_of(random, [15, 50]),
             second_tabs: one_of(random, [0, 40, 80]),
@@ -191,6 +194,9 @@ impl Plan {
                 "retry": {"attempts_max": self.attempts_max},
             }]
         });
+        if self.faults.few_places {
+            json["limits"] = json!({"executions_max": 3});
+        }
         if self.once_per {
             let rule = json["rules"][0].as_object_mut().unwrap();
             rule.remove("label");

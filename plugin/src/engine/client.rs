@@ -9,13 +9,14 @@
 use latchkey_core::config::Rule;
 use latchkey_core::http::hint::Hint;
 use latchkey_core::key;
-use latchkey_core::operation::Verdict;
+use latchkey_core::operation::{Claim, Verdict};
 use latchkey_core::record::Outcome;
 
 use super::Command;
+use super::admission::OVERLOAD_WAIT_MAX_US;
+use super::admission::delay::Delay;
 use super::execution::{Execution, FreshResponse, NO_DEADLINE, Report, Stage};
 use crate::metric::Metric;
-use crate::request::strips_retries;
 use crate::responses::{self, HttpResponse};
 
 /// The verdict "another request is running", where the gateway decides that itself. No response
@@ -70,22 +71,37 @@ impl Execution {
 
     /// Stops the client's wait for the server at its deadline. A pending claim is then abandoned,
     /// but storing an outcome is still retried.
+    ///
+    /// The worker's own `delay` moves the deadline, up to a limit.
     pub(super) fn check_client_deadline(
         &mut self,
         rule: &Rule,
         now_us: u64,
+        delay: &Delay,
+        is_outage: bool,
         out: &mut Vec<Command>,
     ) {
-        match &mut self.stage {
-            Stage::Claiming { give_up_us, .. } if now_us >= *give_up_us => {
-                // A key that looks like an unfilled template never passes unguarded: 0.3.0 rejected
-                // such keys, and an upgrade must not let them run unchecked.
-                let is_template = key::template(&self.claim.subject.key).is_some();
-                // `on_state_failure: pass` lets a request run unguarded if no server answers.
-                let passes_unguarded = rule.passes_without_state() && !is_template;
-                self.give_up(rule, passes_unguarded, out);
+        let delay_us = delay.lost_us().saturating_sub(self.lost_before_us);
+        let working_us = now_us.saturating_sub(delay_us.min(OVERLOAD_WAIT_MAX_US));
+
+        match self.stage {
+            Stage::Claiming { give_up_us, .. } if now_us >= give_up_us => {
+                // The worker itself is to blame if the server owes it no reply, or if it was too
+                // slow to get one. Then only an outage shows that the server has failed too.
+                let is_to_blame =
+                    !self.has_missed_reply(now_us) || delay.was_slow_since(self.lost_before_us);
+                let is_over = self.claim.subject.is_session
+                    || now_us.saturating_sub(self.arrived_us) >= OVERLOAD_WAIT_MAX_US;
+                let has_waited = is_over || now_us.saturating_sub(delay_us) >= give_up_us;
+                let has_server_failed = has_waited && (is_outage || !is_to_blame);
+
+                if has_server_failed {
+                    self.give_up(rule, state_failure(rule, &self.claim), out);
+                } else if is_over {
+                    self.give_up_as_overloaded(rule, out);
+                }
             }
-            Stage::Reporting { answer_by_us, .. } if now_us >= *answer_by_us => {
+            Stage::Reporting { answer_by_us, .. } if working_us >= answer_by_us => {
                 self.answer_with_fresh_response(Stored::NotInTime, out);
             }
             Stage::Claiming { .. }
@@ -98,21 +114,29 @@ impl Execution {
         }
     }
 
-    /// Gives up on getting a claim, and withdraws it if it may have been granted. The request goes
-    /// upstream without one if `passes_unguarded`, and otherwise its client gets 503.
-    pub(super) fn give_up(&mut self, rule: &Rule, passes_unguarded: bool, out: &mut Vec<Command>) {
+    /// Gives up on getting a claim, and withdraws it if it may have been granted. The client gets
+    /// `response`. Without one, the request goes upstream unguarded.
+    pub(super) fn give_up(
+        &mut self,
+        rule: &Rule,
+        response: Option<HttpResponse>,
+        out: &mut Vec<Command>,
+    ) {
         out.push(Command::Count(Metric::StateFailures));
 
-        if passes_unguarded {
-            if let Some(stream) = self.stream.take() {
-                out.push(Command::Count(Metric::Bypassed));
-                out.push(Command::Pass { stream, sent_once: strips_retries(rule) });
-            }
-        } else {
-            let problem = responses::state_unavailable(rule.retry.backoff);
-            self.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
+        if let Some(response) = response {
+            self.answer_client(response, out);
+        } else if let Some(stream) = self.stream.take() {
+            out.extend(Command::pass(stream, rule));
         }
 
+        self.abandon();
+    }
+
+    /// Gives up on getting a claim, because the worker itself is too slow.
+    fn give_up_as_overloaded(&mut self, rule: &Rule, out: &mut Vec<Command>) {
+        out.push(Command::Count(Metric::Overloads));
+        self.answer_client(overloaded(rule), out);
         self.abandon();
     }
 
@@ -158,6 +182,25 @@ impl Execution {
             }
         }
     }
+}
+
+/// What a client gets if no server answers its `claim`. `None` if its request passes unguarded, as
+/// under `on_state_failure: pass`.
+pub(super) fn state_failure(rule: &Rule, claim: &Claim) -> Option<HttpResponse> {
+    // A key that looks like an unfilled template never passes unguarded: 0.3.0 rejected such keys,
+    // and an upgrade must not let them run unchecked.
+    let is_template = key::template(&claim.subject.key).is_some();
+    let passes = rule.passes_without_state() && !is_template;
+    (!passes).then(|| state_unavailable(rule))
+}
+
+pub(super) fn state_unavailable(rule: &Rule) -> HttpResponse {
+    HttpResponse::problem(&responses::state_unavailable(rule.retry.backoff), &rule.responses)
+}
+
+/// Overload never lets a request pass, whatever its rule says.
+pub(super) fn overloaded(rule: &Rule) -> HttpResponse {
+    HttpResponse::problem(&responses::overloaded(rule.retry.backoff), &rule.responses)
 }
 
 /// The body of an outcome, for its client. It is moved out only once the server has stored the

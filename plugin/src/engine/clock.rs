@@ -24,11 +24,11 @@ struct Reading {
 impl ClockEstimate {
     /// Updates the estimate with a reply that was made at `store_us` and arrived at `now_us`.
     ///
-    /// Keeps the tightest bound. If the store's time is more than `timeout_us` behind it, the
+    /// Keeps the tightest bound. If the store's time is more than `age_max_us` behind it, the
     /// store's clock has changed, and the estimate starts again.
-    pub fn observe(&mut self, store_us: u64, now_us: u64, timeout_us: u64) {
+    pub fn observe(&mut self, store_us: u64, now_us: u64, age_max_us: u64) {
         let bound_us = match self.at(now_us) {
-            Some(known_us) if store_us.saturating_add(timeout_us) >= known_us => {
+            Some(known_us) if store_us.saturating_add(age_max_us) >= known_us => {
                 known_us.max(store_us)
             }
             Some(_) | None => store_us,

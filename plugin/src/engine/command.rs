@@ -6,12 +6,14 @@
 
 use std::rc::Rc;
 
+use latchkey_core::config::Rule;
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::hint::Hint;
 use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::wire::state_v1::Waited;
 
 use crate::metric::Metric;
+use crate::request::strips_retries;
 use crate::responses::HttpResponse;
 
 /// An action that the engine asks the filter to perform in Envoy.
@@ -95,6 +97,15 @@ pub enum Command {
     Count(Metric),
     /// Log a warning.
     Warn(String),
+    /// Log a step of one request.
+    Debug(String),
+}
+
+impl Command {
+    /// Counts the request of `stream`, and lets it pass because no server has answered.
+    pub(super) fn pass(stream: u32, rule: &Rule) -> [Self; 2] {
+        [Self::Count(Metric::Bypassed), Self::Pass { stream, sent_once: strips_retries(rule) }]
+    }
 }
 
 /// A call to the upstream.

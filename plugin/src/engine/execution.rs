@@ -60,6 +60,11 @@ pub(super) struct Execution {
     pub(super) claim: Claim,
     /// When the whole request had arrived, on our clock.
     pub(super) arrived_us: u64,
+    /// When the latest call to the upstream began.
+    pub(super) called_us: u64,
+    /// How much time the worker had lost when the client began to wait for the server. What it
+    /// loses after that does not count against the server.
+    pub(super) lost_before_us: u64,
     /// The client's name in the original claim, to which memory stays charged. Set when the server
     /// asks for a changed claim, which may identify the client by another name.
     pub(super) first_client: Option<String>,
@@ -327,6 +332,8 @@ impl Execution {
             key_echo: None,
             claim,
             arrived_us,
+            called_us: 0,
+            lost_before_us: 0,
             first_client: None,
             ticket: None,
             lease: Lease::NONE,
@@ -369,6 +376,19 @@ impl Execution {
             }
             Stage::Executing | Stage::Listening | Stage::Abandoning | Stage::Gone => 0,
         }
+    }
+
+    /// Whether nothing has gone to the server yet, and the request may wait for that. A session's
+    /// request may not: see `admission`.
+    pub(super) const fn waits_for_first_call(&self) -> bool {
+        self.void_us == 0 && !self.claim.subject.is_session
+    }
+
+    /// Whether a call with the claim has failed or has outlasted its timeout, or a grant has come
+    /// too late to be used.
+    pub(super) const fn has_missed_reply(&self, now_us: u64) -> bool {
+        let is_sent = matches!(self.operation, OperationState::Sent { .. });
+        self.tries > 0 || self.claim_may_have_landed || (is_sent && now_us >= self.void_us)
     }
 
     /// Whether the execution is retrying a failed call to the server, and no client waits for the

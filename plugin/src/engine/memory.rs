@@ -30,6 +30,13 @@ struct Limit {
 }
 
 impl Usage {
+    pub(super) const fn plus(self, other: Self) -> Self {
+        Self {
+            executions: self.executions.saturating_add(other.executions),
+            bytes: self.bytes.saturating_add(other.bytes),
+        }
+    }
+
     const fn replace_bytes(&mut self, before: u64, now: u64) {
         self.bytes = self.bytes.saturating_sub(before).saturating_add(now);
     }
@@ -100,12 +107,30 @@ impl Ledger {
     /// limit.
     #[must_use]
     pub fn has_room(&self, client: &str, more: Usage, limits: &Limits) -> bool {
-        let own = self.clients.get(client).copied().unwrap_or_default();
+        let own = self.of_client(client);
         let executions =
             Limit { max: limits.executions_max.into(), client_percent: limits.client_percent };
         let bytes = Limit { max: limits.bytes_max, client_percent: limits.client_percent };
         executions.allows(own.executions, self.total.executions, more.executions)
             && bytes.allows(own.bytes, self.total.bytes, more.bytes)
+    }
+
+    /// Whether `client` may use more `bytes`, if this ledger shares that limit with an `other` one.
+    pub(super) fn has_bytes_next_to(
+        &self,
+        other: &Self,
+        client: &str,
+        bytes: u64,
+        limits: &Limits,
+    ) -> bool {
+        let own = self.of_client(client).plus(other.of_client(client));
+        let total = self.total.plus(other.total);
+        let limit = Limit { max: limits.bytes_max, client_percent: limits.client_percent };
+        limit.allows(own.bytes, total.bytes, bytes)
+    }
+
+    fn of_client(&self, client: &str) -> Usage {
+        self.clients.get(client).copied().unwrap_or_default()
     }
 
     /// Updates the memory charged for a request of `client` from `before` to `now` bytes.

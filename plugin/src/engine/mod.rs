@@ -22,14 +22,14 @@
 //!
 //! One request passes these files, after [`Engine::handle`] has taken it in:
 //!
-//! 1. `operation` chooses the execution's next operation for the server: first a claim.
-//! 2. `lanes`, `pacing` and `batch` put that operation into a call. `failed_calls` repeats it if
-//!    needed.
-//! 3. `replies` acts on the server's reply. If the claim is granted, `send` sends the request
+//! 1. `admission` gives it an execution. In a surge or an outage, it first waits in a queue.
+//! 2. `operation` chooses the execution's next operation for the server: first a claim.
+//! 3. `batch` puts that operation into a call, and repeats it if the call fails.
+//! 4. `replies` acts on the server's reply. If the claim is granted, `send` sends the request
 //!    upstream. If another execution is running, the request may go on in `waiting`.
-//! 4. `report` turns the upstream's response into a report, which goes to the server by steps 1
-//!    to 3.
-//! 5. `client` answers the client.
+//! 5. `report` turns the upstream's response into a report, which goes to the server by steps 2
+//!    to 4.
+//! 6. `client` answers the client.
 //!
 //! The record's invariants need these rules:
 //!
@@ -42,20 +42,19 @@
 //! * If another execution has taken over, the client gets what the record says.
 //! * An execution that ends without sending anything reports this until it is acknowledged.
 
+mod admission;
 mod batch;
 mod client;
 pub mod clock;
 mod command;
 mod execution;
-mod failed_calls;
 mod input;
-mod lanes;
 mod large;
 mod lease;
 mod listening;
+mod log;
 mod memory;
 mod operation;
-mod pacing;
 mod replies;
 mod report;
 mod send;
@@ -65,21 +64,26 @@ mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use latchkey_core::config::{Config, Execute, ExecuteTo};
+use latchkey_core::config::Config;
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::network::RoundTrip;
 use latchkey_core::wire::state_v1 as wire;
 
 use crate::metric::{Metric, Unguarded};
-use crate::request::Guarded;
-use crate::responses::{self, HttpResponse};
+pub use admission::QUEUED_MAX;
+pub use admission::delay::SlowPart;
 pub use command::{Call, Command, Forward};
 pub use input::{CallResult, Input};
 pub use memory::{Ledger, Usage};
 
+use admission::Admission;
+use admission::delay::Delay;
+use admission::outage::Health;
+use admission::queue::{NewRequest, Queue};
+use batch::lanes::{Batch, Lanes};
+use batch::pacing::Gathering;
 use clock::ClockEstimate;
 use execution::{Execution, InternalRedirect, Stage};
-use lanes::Batch;
 use listening::Allowance;
 use waiting::WaitQueues;
 
@@ -106,10 +110,15 @@ pub struct Engine {
     clock: ClockEstimate,
     /// Boxed, because an execution has 1 kB and the map moves its values on inserts and removals.
     executions: BTreeMap<u64, Box<Execution>>,
+    /// The new requests that wait for a place among the executions.
+    queue: Queue,
+    admission: Admission,
+    health: Health,
+    delay: Delay,
     /// The calls to the server that are in flight, by id.
     batches: BTreeMap<u64, Batch>,
     /// The queues of operations for the next calls to the server.
-    lanes: lanes::Lanes,
+    lanes: Lanes,
     /// An estimate of the round-trip time to the server.
     round_trip: RoundTrip,
     /// The duplicates that wait for a running request.
@@ -123,6 +132,7 @@ pub struct Engine {
     paused_ends: Vec<streaming::PausedEnd>,
     next_id: u64,
     last_call_us: Option<u64>,
+    last_empty_call_us: Option<u64>,
     /// When a call to the server next has to include the list of this gateway's rules.
     next_rule_list_us: u64,
     /// Whether the latest call got a server's reply. See [`Self::take_server_reached`].
@@ -132,9 +142,10 @@ pub struct Engine {
     unreported: Unguarded,
     draining: bool,
     /// Under load, the short delay in which the next batch fills up.
-    gathering: pacing::Gathering,
+    gathering: Gathering,
     /// Whether a gRPC stream to the server is open.
     has_state_stream: bool,
+    is_debugging: bool,
 }
 
 // === impl Engine ===
@@ -149,8 +160,12 @@ impl Engine {
             gateway,
             clock: ClockEstimate::default(),
             executions: BTreeMap::new(),
+            queue: Queue::default(),
+            admission: Admission::default(),
+            health: Health::default(),
+            delay: Delay::default(),
             batches: BTreeMap::new(),
-            lanes: lanes::Lanes::default(),
+            lanes: Lanes::default(),
             round_trip: RoundTrip::default(),
             waits: WaitQueues::default(),
             memory: Ledger::default(),
@@ -159,13 +174,15 @@ impl Engine {
             paused_ends: Vec::new(),
             next_id: 0,
             last_call_us: None,
+            last_empty_call_us: None,
             next_rule_list_us: 0,
             server_reached: None,
             last_warning_us: None,
             unreported: Unguarded::default(),
             draining: false,
-            gathering: pacing::Gathering::default(),
+            gathering: Gathering::default(),
             has_state_stream: false,
+            is_debugging: false,
         }
     }
 
@@ -181,10 +198,11 @@ impl Engine {
         self.unreported = self.unreported.plus(unguarded);
     }
 
-    /// How many requests are in flight: claiming their key, running, or storing their outcome.
+    /// How many requests are in flight: queued, claiming their key, running, or storing their outcome.
     #[must_use]
     pub fn executions_in_flight(&self) -> usize {
-        self.executions.len().saturating_sub(self.executions_listening())
+        let queued = self.queue.ledger().total().executions as usize;
+        self.executions.len().saturating_sub(self.executions_listening()).saturating_add(queued)
     }
 
     /// The id of the client's HTTP stream that waits for the response of `execution`.
@@ -193,10 +211,10 @@ impl Engine {
         self.executions.get(&execution)?.stream
     }
 
-    /// The executions and the memory that requests use now.
+    /// The executions and the memory that requests use now, with those in the queue.
     #[must_use]
     pub fn usage(&self) -> Usage {
-        self.memory.total()
+        self.memory.total().plus(self.queue.ledger().total())
     }
 
     /// Starts draining: no new requests will come, and heartbeats stop.
@@ -204,10 +222,10 @@ impl Engine {
         self.draining = true;
     }
 
-    /// Whether there are no executions and no calls in flight.
+    /// Whether there are no requests and no calls in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.executions.is_empty() && self.batches.is_empty()
+        self.executions.is_empty() && self.queue.is_empty() && self.batches.is_empty()
     }
 
     /// Whether an execution's claim surely holds at `now_us`, so that its request may be sent.
@@ -228,26 +246,39 @@ impl Engine {
         inputs: impl IntoIterator<Item = Input>,
         now_us: u64,
     ) -> Vec<Command> {
+        self.delay.update(now_us, self.timeout_us());
+
         let mut out = Vec::new();
         let mut gone_streams = BTreeSet::new();
         for input in inputs {
             match input {
                 Input::Submit { stream, request, cluster } => {
-                    self.submit(stream, *request, cluster, now_us, &mut out);
+                    let request = NewRequest {
+                        stream,
+                        bytes: request.bytes(),
+                        guarded: request,
+                        cluster,
+                        arrived_us: now_us,
+                        arrived_working_us: self.delay.working_us(now_us),
+                    };
+                    self.submit(request, now_us, &mut out);
                 }
                 Input::StateAnswered { batch, answer } => {
                     self.on_state_response(batch, answer, now_us, &mut out);
                 }
                 Input::UpstreamAnswered { execution, answer } => {
+                    self.log_call(execution, &answer, now_us, &mut out);
                     self.repeat_or_report(execution, answer, now_us, &mut out);
                 }
                 Input::Responded { execution, answer, whole, is_paused } => {
+                    self.log_call(execution, &answer, now_us, &mut out);
                     if !is_paused {
                         self.forget_stream(execution);
                     }
                     self.on_upstream_response(execution, answer, whole, now_us, &mut out);
                 }
                 Input::StreamingEnded { execution, stream, answer } => {
+                    self.log_call(execution, &answer, now_us, &mut out);
                     self.on_streaming_ended(execution, stream, answer, now_us, &mut out);
                 }
                 Input::NotForwarded { execution } => {
@@ -259,6 +290,7 @@ impl Engine {
                 Input::Adopted { execution, stream } => self.on_adopted(execution, stream),
                 Input::Overloaded => out.push(Command::Count(Metric::Overloads)),
                 Input::StreamGone { stream } => {
+                    self.queue.note_gone(stream);
                     gone_streams.insert(stream);
                 }
                 Input::Tick => self.tick(now_us, &mut out),
@@ -267,51 +299,17 @@ impl Engine {
 
         self.on_streams_gone(&gone_streams, now_us);
         self.trim_kept_calls(now_us, &mut out);
+
+        // Queued requests fill up the next call. Once that has left, there is room for more.
+        self.admit_queued(now_us, &mut out);
         self.flush(now_us, &mut out);
+        while self.admit_queued(now_us, &mut out) {
+            self.flush(now_us, &mut out);
+        }
+        self.balance_queue(now_us, &mut out);
+
         self.release_paused_ends(now_us, &mut out);
         out
-    }
-
-    /// Starts an execution for `request`, if the worker has room.
-    fn submit(
-        &mut self,
-        stream: u32,
-        request: Guarded,
-        cluster: Option<String>,
-        now_us: u64,
-        out: &mut Vec<Command>,
-    ) {
-        let bytes = request.bytes();
-        let Some(rule) = self.config.rules.get(request.rule) else { return };
-        if !self.memory.add(&request.claim.subject.client, bytes, &self.config.limits) {
-            out.push(Command::Count(Metric::Overloads));
-            let problem = responses::overloaded(rule.retry.backoff);
-            let response = HttpResponse::problem(&problem, &rule.responses);
-            out.push(Command::Answer { stream, answer: response, attempt: None });
-            return;
-        }
-
-        // In detached mode the filter calls the upstream itself, through the rule's cluster or the
-        // route's. In attached mode Envoy's router sends the request, so the cluster is unused.
-        let cluster = match (&rule.execute, cluster) {
-            (Execute::Detached { to: ExecuteTo::Cluster(cluster), .. }, _) => cluster.clone(),
-            (Execute::Detached { to: ExecuteTo::Direct, .. } | Execute::Attached, of_route) => {
-                of_route.unwrap_or_default()
-            }
-        };
-        // If the server has just told an identical request to wait, this one need not ask again.
-        let joins_waiters = rule.on_conflict.wait_ms > 0 && self.can_join_waiters(&request, now_us);
-
-        let id = self.allocate_id();
-        let give_up_us = now_us.saturating_add(self.client_wait_max_us());
-        let execution = Execution::new(stream, request, bytes, cluster, now_us, give_up_us);
-        self.executions.insert(id, Box::new(execution));
-
-        if joins_waiters {
-            self.join_waiters(id, now_us, out);
-        } else {
-            self.enqueue(id, None, now_us);
-        }
     }
 
     /// How long a client waits for the server.

@@ -19,7 +19,7 @@ use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{Outcome, Sealed};
 use latchkey_core::wire::{OperationResult, is_refusal_of_form};
 
-use super::client::{IN_PROGRESS, Stored};
+use super::client::{IN_PROGRESS, Stored, state_unavailable};
 use super::execution::{Execution, Need, OperationState, Stage};
 use super::lease::Lease;
 use super::waiting::Awaited;
@@ -484,8 +484,7 @@ impl Execution {
     fn give_up_on_record(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         match self.stage {
             Stage::Claiming { .. } | Stage::Waiting { .. } => {
-                let passes_unguarded = false;
-                self.give_up(rule, passes_unguarded, out);
+                self.give_up(rule, Some(state_unavailable(rule)), out);
             }
             Stage::Reporting { .. } => self.answer_with_fresh_response(Stored::NotInTime, out),
             Stage::Executing => {

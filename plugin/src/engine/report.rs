@@ -94,6 +94,7 @@ impl Engine {
         }
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
+        execution.lost_before_us = self.delay.lost_us();
         execution.note_digests(&result, arrival, &self.secrets);
         execution.begin_reporting(rule, result, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);

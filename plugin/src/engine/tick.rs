@@ -3,8 +3,8 @@
 //! An *execution* is the filter's work on one request, from claiming its key to reporting its
 //! result. Its *operations* are its messages to the server.
 
+use super::batch::lanes::Ready;
 use super::execution::{Need, OperationState, Stage};
-use super::lanes::Ready;
 use super::{CallResult, Command, Engine, WHOLE_BODY};
 
 /// The executions that a timer tick has found to need an action.
@@ -25,6 +25,7 @@ struct Due {
 impl Engine {
     /// Does all that has become due by `now_us`, and pushes the commands for Envoy to `out`.
     pub(super) fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
+        self.time_out_queued(now_us, out);
         self.time_out_waiters(now_us, out);
         // Repeat the upstream calls that never reached a host. Do this before the timeouts below,
         // which would report the outcome of such an unsent request as unknown.
@@ -57,13 +58,15 @@ impl Engine {
     /// Answers the clients that have waited too long for the server. Returns the executions that
     /// need an action, such as a lease renewal.
     fn check_deadlines(&mut self, now_us: u64, out: &mut Vec<Command>) -> Due {
+        let is_outage = self.is_outage(now_us);
+
         let mut due = Due::default();
         for (&id, execution) in &mut self.executions {
             if execution.listening.times_out(now_us) {
                 due.timed_out.push(id);
             }
             if let Some(rule) = self.config.rules.get(execution.rule) {
-                execution.check_client_deadline(rule, now_us, out);
+                execution.check_client_deadline(rule, now_us, &self.delay, is_outage, out);
             }
 
             execution.recount(&mut self.memory);

@@ -122,6 +122,11 @@ pub trait Host {
 
     /// Sets the interval between ticks.
     fn set_tick_period_ms(&self, period: u32);
+    /// Whether ticks come on time unless the worker is busy. A model of Envoy may skip ticks.
+    fn keeps_tick_period(&self) -> bool {
+        false
+    }
+
     /// Up to `max` bytes of a buffer. A buffer that is not there is empty.
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8>;
     /// All names and values of a header map, in order. A missing map is empty.

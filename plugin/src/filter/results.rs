@@ -19,6 +19,7 @@ use latchkey_core::request::misses::{MissCounts, Missed, Reason, keep_leading};
 use latchkey_core::wire::state_v1::{MissCount, ResultCount, ResultReport};
 
 use super::host::{Host, IdMap};
+use crate::engine::SlowPart;
 use crate::responses::{BYPASSED, EXECUTED, REPLAYED};
 
 /// How many paths of unguarded requests may gather before only the most frequent ones are kept.
@@ -80,6 +81,7 @@ struct ClientResult {
     result: &'static str,
     /// The one word that says whether the request went through, such as succeeded or declined.
     /// Empty unless the client has got a response of the service, or the request was [`STOPPED`].
+    /// For a refusal because of overload, it names the [`SlowPart`], if that is known.
     headline: &'static str,
 }
 
@@ -90,6 +92,8 @@ struct OpenRequest {
     meaning: Option<Meaning>,
     /// Whether the request has found another request running with its key.
     is_conflict: bool,
+    /// When the request's headers arrived. `None` unless the log level was debug.
+    began_us: Option<u64>,
 }
 
 #[derive(Default)]
@@ -122,6 +126,7 @@ pub(super) struct Results {
     /// The reports of request counts that wait for a call.
     unsent: RefCell<VecDeque<UnsentReport>>,
     next_report_us: Cell<u64>,
+    slow_part: Cell<Option<SlowPart>>,
     is_debugging: Cell<bool>,
     next_log_level_us: Cell<u64>,
 }
@@ -141,17 +146,29 @@ impl Results {
             counted_since_us: Cell::default(),
             unsent: RefCell::default(),
             next_report_us: Cell::default(),
+            slow_part: Cell::default(),
             is_debugging: Cell::new(host.is_debugging()),
             next_log_level_us: Cell::default(),
             host,
         }
     }
 
+    pub(super) const fn is_debugging(&self) -> bool {
+        self.is_debugging.get()
+    }
+
+    /// Sets what the next refusals for overload are blamed on.
+    pub(super) fn set_slow_part(&self, slow_part: Option<SlowPart>) {
+        self.slow_part.set(slow_part);
+    }
+
     /// Saves the rule and client of the request on `stream`, to count the request once it is
     /// answered.
     pub(super) fn begin(&self, stream: u32, attribution: Attribution) {
+        let began_us = self.is_debugging().then(|| self.host.now_us());
         if let Ok(mut open) = self.open.try_borrow_mut() {
-            open.insert(stream, OpenRequest { attribution, meaning: None, is_conflict: false });
+            let request = OpenRequest { attribution, meaning: None, is_conflict: false, began_us };
+            open.insert(stream, request);
         }
     }
 
@@ -184,40 +201,53 @@ impl Results {
     /// Counts the result of the request on `stream`, at most once. That stream's context must be
     /// active.
     pub(super) fn end(&self, stream: u32, result: impl FnOnce() -> &'static str) {
-        let Some(OpenRequest { attribution, meaning, is_conflict }) = self.take_open(stream) else {
-            return;
-        };
+        let Some(request) = self.take_open(stream) else { return };
 
         let result = result();
         // The request has passed unguarded because no server answered, which is a miss too.
         if result == BYPASSED {
-            let reasons = vec![(attribution.rule, Reason::NoServer)];
+            let reasons = vec![(request.attribution.rule, Reason::NoServer)];
             // It fits a rule, so it resembles a payment. Its path is no longer known here.
             let missed = Missed { reasons, request: String::new(), resembles_payment: true };
             self.count_missed(missed, None);
         }
 
-        let headline = match meaning {
+        let headline = match request.meaning {
             Some(meaning) if matches!(result, EXECUTED | REPLAYED) => meaning.headline(),
             // The request whose response was lost gets the same error code as its retries, which do
             // not run. Only a request that ran has a meaning.
             None if reports_unknown_outcome(result) => STOPPED,
             Some(_) | None => "",
         };
-        self.add(attribution, ClientResult { result, headline }, is_conflict);
+        self.add(request, ClientResult { result, headline });
     }
 
     /// Counts the active stream's request, which the service has not answered, under its rule,
     /// client and `result`.
     pub(super) fn count(&self, attribution: Attribution, result: &'static str) {
-        self.add(attribution, ClientResult { result, headline: "" }, false);
+        let request =
+            OpenRequest { attribution, meaning: None, is_conflict: false, began_us: None };
+        self.add(request, ClientResult { result, headline: "" });
     }
 
-    fn add(&self, attribution: Attribution, client_result: ClientResult, is_conflict: bool) {
+    fn add(&self, request: OpenRequest, mut client_result: ClientResult) {
+        let OpenRequest { attribution, is_conflict, began_us, .. } = request;
+        if let Some(slow_part) = self.slow_part.get()
+            && client_result.result == Kind::GatewayOverloaded.slug()
+        {
+            client_result.headline = slow_part.name();
+        }
+
         if self.is_debugging.get() {
             let ClientResult { result, headline } = client_result;
             self.host.note_result(result, headline);
-            self.log("verdict", attribution.rule, &format!("result={result}"));
+            let took = match began_us {
+                Some(began_us) => {
+                    format!(" took_us={}", self.host.now_us().saturating_sub(began_us))
+                }
+                None => String::new(),
+            };
+            self.log("verdict", attribution.rule, &format!("result={result}{took}"));
         }
 
         let Ok(mut counts) = self.counts.try_borrow_mut() else { return };

@@ -8,9 +8,10 @@
 //! would end all of the worker's requests, so a failed `try_borrow` skips the step instead.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use latchkey_core::config::{Config, Execute, RuleMode};
+use latchkey_core::config::{Config, Execute, Limits, RuleMode};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::record::ExecutionId;
 use latchkey_core::request::key_echo::KeyEcho;
@@ -26,7 +27,7 @@ use super::observations::Observations;
 use super::results::Results;
 use super::timings::Timings;
 use super::uploads::Uploads;
-use crate::engine::{Ledger, Usage};
+use crate::engine::{Ledger, QUEUED_MAX, Usage};
 use crate::responses::{HttpResponse, REPLAYED, Reader};
 
 /// The name of a value (filter state) that Envoy keeps with a forwarded request. If Envoy follows a
@@ -101,6 +102,8 @@ pub(super) struct Shared {
     recipients: RefCell<IdMap<SavedRecipient>>,
     /// The engine's memory use after it last ran, plus the requests that were submitted since.
     memory: RefCell<Ledger>,
+    /// The clients for which the engine had no room after it last ran.
+    refused_clients: RefCell<Rc<BTreeSet<String>>>,
     /// The jitter for the next Retry-After.
     jitter: Cell<u64>,
     /// The id of the next execution.
@@ -163,6 +166,7 @@ impl Shared {
             readers: RefCell::default(),
             recipients: RefCell::default(),
             memory: RefCell::default(),
+            refused_clients: RefCell::default(),
             jitter: Cell::new(first_jitter),
             next_execution: Cell::new(u128::from_be_bytes(first_execution)),
         }
@@ -278,20 +282,30 @@ impl Shared {
         self.replay_headers.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    /// Reserves room for an execution of `client` with a body of `size` bytes. Returns false if
-    /// that would exceed a limit.
+    /// Reserves room for a request of `client` with a body of `size` bytes, as an execution or in
+    /// the engine's queue. Returns false if that would exceed a limit.
     ///
-    /// This comes before copying the body, so that many large ones cannot fill the VM before the
-    /// engine counts them. Nothing releases a reservation: [`Self::set_usage`] replaces them all.
+    /// This comes before copying the body, so that a refusal is cheap, and many large bodies cannot
+    /// fill the VM before the engine counts them. Nothing releases a reservation:
+    /// [`Self::set_usage`] replaces them all.
     pub(super) fn reserve_memory(&self, client: &str, size: usize) -> bool {
+        if self.refused_clients.try_borrow().is_ok_and(|refused| refused.contains(client)) {
+            return false;
+        }
+
+        let executions_max = self.config.limits.executions_max.saturating_add(QUEUED_MAX);
+        let limits = Limits { executions_max, ..self.config.limits };
         let Ok(mut memory) = self.memory.try_borrow_mut() else { return false };
-        memory.add(client, size as u64, &self.config.limits)
+        memory.add(client, size as u64, &limits)
     }
 
     /// Replaces all reservations with the engine's own count, which by now includes their requests.
-    pub(super) fn set_usage(&self, usage: Usage) {
+    pub(super) fn set_usage(&self, usage: Usage, refused_clients: &Rc<BTreeSet<String>>) {
         if let Ok(mut ledger) = self.memory.try_borrow_mut() {
             *ledger = Ledger::of(usage);
+        }
+        if let Ok(mut refused) = self.refused_clients.try_borrow_mut() {
+            refused.clone_from(refused_clients);
         }
     }
 

@@ -212,6 +212,10 @@ impl Host for Envoy {
         unsafe { proxy_set_tick_period_milliseconds(period) };
     }
 
+    fn keeps_tick_period(&self) -> bool {
+        true
+    }
+
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8> {
         // SAFETY: the host only writes to live variables, during the call.
         read_from_host(|data, size| unsafe {

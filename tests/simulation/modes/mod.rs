@@ -30,7 +30,7 @@ use latchkey_state::StoreClock;
 use latchkey_state::stores::memory::MemoryStore;
 use serde_json::{Value, json};
 
-use crate::plan::{EPOCH_US, Plan, SECOND};
+use crate::plan::{EPOCH_US, Faults, Plan, SECOND};
 use crate::server::Server;
 use crate::store_link::StoreLink;
 
@@ -123,7 +123,8 @@ impl Shop {
         let server =
             Server::start(0, StoreLink::new(store.clone()), &clock, &plan, channel().0).await;
         let gateway = |number| {
-            let mut setup: Setup = Plan { streams: false, ..plan }.gateway_setup();
+            let mut setup: Setup =
+                Plan { streams: false, faults: Faults::default(), ..plan }.gateway_setup();
             setup.json["mode"] = json!(if number < OBSERVING { "enforce" } else { "observe" });
             setup.json["rules"][0]
                 .as_object_mut()

@@ -95,6 +95,7 @@ async fn provoke_errors_of_gateways(site: &mut Site) {
     site.send(gateway, pay("paid")).await;
     let running = site.send(gateway, pay("fills-the-gateway").with("x-answer", "never")).await;
     site.send(gateway, pay("too-much")).await;
+    site.pass(2).await;
     site.gateways[gateway].gone(running, b"downstream_remote_disconnect");
 
     site.is_cut_off = true;

@@ -138,7 +138,8 @@ pub(super) struct State {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Limits {
-    /// How many guarded requests can be in flight, 1 to 65,536. Further requests get 503. You need this
+    /// How many guarded requests can be in flight, 1 to 65,536. Further requests wait while places
+    /// keep coming free, and otherwise get 503. You need this
     /// limit because Envoy's connection limits do not count detached requests.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTIONS_MAX)))]
     pub(super) executions_max: u32,
@@ -150,7 +151,7 @@ pub(super) struct Limits {
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = WAITERS_MAX)))]
     pub(super) waiters_max: u32,
     /// Keeps one client from using up `executions_max` and `bytes_max`. A client can hold this share, 1 to
-    /// 100 %, of what the other clients leave free. Its further requests get 503. Set it to 100 if all
+    /// 100 %, of what the other clients leave free. Its further requests wait, or get 503. Set it to 100 if all
     /// requests come from one client.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub(super) client_percent: u32,

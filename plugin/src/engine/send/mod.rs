@@ -43,6 +43,7 @@ impl Engine {
             return;
         };
 
+        execution.called_us = now_us;
         // Decide whether the call may stay open after the rule's timeout, to get a late response.
         execution.listening =
             self.allowance.admit(id, rule, self.config.limits.listening_max, now_us);

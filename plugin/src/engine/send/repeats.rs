@@ -116,6 +116,10 @@ impl Engine {
             let left_ms = kept.deadline_us.saturating_sub(now_us).div_ceil(1_000);
             Rc::make_mut(&mut kept.call).timeout_ms = u32::try_from(left_ms).unwrap_or(u32::MAX);
             out.push(Command::CallUpstream { execution: id, call: Rc::clone(&kept.call) });
+
+            if let Some(execution) = self.executions.get_mut(&id) {
+                execution.called_us = now_us;
+            }
         }
     }
 
@@ -123,7 +127,7 @@ impl Engine {
     /// bodies that streams copy before the engine runs again. The oldest request goes first, since
     /// it has most likely reached its host.
     pub(in crate::engine) fn trim_kept_calls(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        let free_bytes = self.config.limits.bytes_max.saturating_sub(self.memory.total().bytes);
+        let free_bytes = self.config.limits.bytes_max.saturating_sub(self.usage().bytes);
         while self.kept_calls.bytes > free_bytes / 2
             && let Some((&id, oldest)) = self.kept_calls.by_execution.first_key_value()
         {

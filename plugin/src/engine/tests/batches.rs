@@ -162,10 +162,10 @@ fn operations_queue_for_the_next_batch_while_two_calls_are_in_flight() {
 #[test]
 fn a_call_to_the_server_carries_256_operations_at_most() {
     let mut it = Fixture::greeted();
-    let inputs = (0..300).map(|at| it.submission(&format!("k{at}"), b"")).collect();
+    let inputs = (0..400).map(|at| it.submission(&format!("k{at}"), b"")).collect();
     it.feed_all(inputs);
     let sizes: Vec<_> = it.calls().iter().map(|call| call.operations.len()).collect();
-    assert_eq!(sizes, [256, 44]);
+    assert_eq!(sizes, [256, 144]);
 }
 
 #[test]

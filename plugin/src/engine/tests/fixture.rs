@@ -45,6 +45,7 @@ pub(super) struct Fixture {
     pub(super) passes: Vec<u32>,
     pub(super) counts: Vec<Metric>,
     pub(super) warnings: Vec<String>,
+    pub(super) debug_lines: Vec<String>,
     /// The metric that was reported for each duplicate that waited.
     pub(super) waited: Vec<String>,
     /// The streams that have found their key running.
@@ -103,6 +104,7 @@ impl Fixture {
             passes: Vec::new(),
             counts: Vec::new(),
             warnings: Vec::new(),
+            debug_lines: Vec::new(),
             waited: Vec::new(),
             conflicts: Vec::new(),
             has_older_server: false,
@@ -157,6 +159,7 @@ impl Fixture {
                 Command::NoteConflict { stream } => self.conflicts.push(stream),
                 Command::ReportWaited(waited) => self.waited.push(waited.metric),
                 Command::Warn(warning) => self.warnings.push(warning),
+                Command::Debug(line) => self.debug_lines.push(line),
             }
         }
     }
@@ -234,7 +237,11 @@ impl Fixture {
     }
 
     pub(super) fn reply(&mut self, call: &StateCall, results: Vec<wire::Result>) {
-        let (now_us, asks_for_deliveries) = (AHEAD + self.now, !self.has_older_server);
+        self.reply_made_at(call, results, self.now);
+    }
+
+    pub(super) fn reply_made_at(&mut self, call: &StateCall, results: Vec<wire::Result>, at: u64) {
+        let (now_us, asks_for_deliveries) = (AHEAD + at, !self.has_older_server);
         let reply = wire::BatchReply { now_us, results, sighting: None, asks_for_deliveries };
         self.end(call, answered(200, &reply.encode_to_vec()));
     }
@@ -295,6 +302,13 @@ impl StateCall {
     pub(super) fn fail(&self) -> &Fail {
         let FilterEvent::Fail(fail) = self.event() else { panic!("a failure: {:?}", self.event()) };
         fail
+    }
+
+    pub(super) fn void_after(&self) -> u64 {
+        let Event::Filter { void_after, .. } = &self.operations[0].event else {
+            panic!("no filter's")
+        };
+        void_after.0
     }
 
     pub(super) fn is_renewal(&self) -> bool {

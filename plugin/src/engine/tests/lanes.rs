@@ -67,8 +67,10 @@ fn the_backlog_of_an_outage_does_not_block_new_claims_and_needs_few_calls() {
     it.feed_all(inputs);
     serve(&mut it, |_| false);
     it.pass(3_000 * MS);
+    let leftover = &it.call();
     it.submit("new");
-    let [leftover, new] = &it.calls()[..] else { panic!("not two calls") };
+    it.end_outage();
+    let [new] = &it.calls()[..] else { panic!("not one call") };
     assert_eq!(new.keys(), ["new"]);
     it.reply(new, vec![unreadable()]);
     it.reply(leftover, vec![reported(); leftover.operations.len()]);

@@ -1,9 +1,9 @@
 //! Unit tests of the engine. Each test supplies the server's replies and the upstream's responses.
 
+mod admission;
 mod attached;
 mod attempts;
 mod batches;
-mod bounds;
 mod claims;
 mod deliveries;
 mod endings;

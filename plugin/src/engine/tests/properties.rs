@@ -236,7 +236,8 @@ proptest! {
             prop_assert!(run.sent.len() <= run.leaves, "sent without leave");
             let distinct: BTreeSet<_> = run.sent.iter().collect();
             prop_assert_eq!(distinct.len(), run.sent.len(), "an execution is sent once");
-            prop_assert!(run.it.engine.executions_in_flight() <= 6);
+            prop_assert!(run.it.engine.executions.len() <= 6);
+            prop_assert!(run.it.engine.queue.is_empty() || run.it.engine.usage().bytes <= 6_000);
         }
         run.heal();
         prop_assert_eq!(run.it.engine.executions_in_flight(), 0);

@@ -30,6 +30,13 @@ impl Fixture {
         Running { stream, execution, call }
     }
 
+    /// Answers the probe that a new request has caused in an outage.
+    pub(super) fn end_outage(&mut self) {
+        let probe = self.call();
+        assert!(probe.operations.is_empty());
+        self.reply(&probe, vec![]);
+    }
+
     /// A request that the upstream has answered with 201, and the call that reports this outcome.
     pub(super) fn completing(&mut self, key: &str) -> (Running, StateCall) {
         let running = self.running(key);

@@ -7,6 +7,8 @@
 
 use std::collections::VecDeque;
 
+use latchkey_core::http::problem::Kind;
+
 use super::Running;
 use crate::engine::{CallResult, Command, Input};
 
@@ -17,23 +19,41 @@ pub(super) const ACTIONS_PER_CALLBACK: usize = 32;
 
 /// The engine's commands that have yet to run, such as answering a client, oldest first.
 #[derive(Default)]
-pub(super) struct Backlog(VecDeque<Command>);
+pub(super) struct Backlog {
+    actions: VecDeque<Command>,
+    /// Refusals for overload, which wait until admitted work has nothing left to do.
+    refusals: VecDeque<Command>,
+}
 
 // === impl Backlog ===
 
 impl Backlog {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.actions.is_empty() && self.refusals.is_empty()
     }
 
     pub(super) fn push(&mut self, action: Command) {
-        self.0.push_back(action);
+        let is_refusal = matches!(
+            &action,
+            Command::Answer { answer, .. } if answer.outcome == Kind::GatewayOverloaded.outcome()
+        );
+        if is_refusal {
+            self.refusals.push_back(action);
+        } else {
+            self.actions.push_back(action);
+        }
+    }
+
+    fn pop(&mut self) -> Option<Command> {
+        self.actions.pop_front().or_else(|| self.refusals.pop_front())
     }
 
     /// Queues the commands that act on an HTTP stream or call an upstream. Returns the other
     /// commands, which can run at once because the engine already limits their number.
     pub(super) fn queue_actions(&mut self, mut commands: Vec<Command>) -> Vec<Command> {
-        self.0.extend(commands.extract_if(.., |command| is_action(command)));
+        for action in commands.extract_if(.., |command| is_action(command)) {
+            self.push(action);
+        }
         commands
     }
 }
@@ -44,7 +64,7 @@ impl Running {
     pub(super) fn run_backlog(&mut self, actions_left: &mut usize, now_us: u64) -> Vec<Input> {
         let mut failures = Vec::new();
         while *actions_left > 0
-            && let Some(command) = self.backlog.0.pop_front()
+            && let Some(command) = self.backlog.pop()
         {
             *actions_left = actions_left.saturating_sub(1);
 
@@ -77,7 +97,8 @@ fn is_action(command: &Command) -> bool {
         | Command::NoteMeaning { .. }
         | Command::NoteConflict { .. }
         | Command::Count(_)
-        | Command::Warn(_) => false,
+        | Command::Warn(_)
+        | Command::Debug(_) => false,
     }
 }
 

@@ -80,6 +80,10 @@ impl Running {
                 self.host.warn(&format!("latchkey: {message}"));
                 None
             }
+            Command::Debug(message) => {
+                self.host.debug(&format!("latchkey: {message}"));
+                None
+            }
         }
     }
 

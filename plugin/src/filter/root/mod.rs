@@ -161,7 +161,7 @@ impl Root {
         Stream::new(id, Rc::clone(&self.host), shared)
     }
 
-    /// How many requests are in flight: claiming their key, running, or storing their outcome.
+    /// How many requests are in flight: queued, claiming their key, running, or storing their outcome.
     #[must_use]
     pub fn executions_in_flight(&self) -> usize {
         self.running.as_ref().map_or(0, |running| running.engine.executions_in_flight())
@@ -172,6 +172,8 @@ impl Root {
 
 impl Running {
     fn on_tick(&mut self) {
+        self.note_timer_start(self.host.now_us());
+
         let cluster = &self.shared.config.state.cluster;
         let timed_out =
             self.state_streams.tick(self.host.as_ref(), cluster, self.authorization.as_deref());
@@ -186,7 +188,21 @@ impl Running {
         self.reject_withheld_bodies();
         self.handle_slow_uploads();
 
+        self.engine.set_debugging(self.shared.results.is_debugging());
+        self.shared.results.set_slow_part(self.engine.slow_part());
         self.run_engine(inputs.into_iter().chain([Input::Tick]));
+    }
+
+    /// Lets the engine measure the worker's delay by the next tick. Calls on streams get the time
+    /// that the worker has lost since the last one.
+    fn note_timer_start(&mut self, now_us: u64) {
+        if !self.host.keeps_tick_period() {
+            return;
+        }
+
+        let lost_us = self.engine.start_timer(self.tick_ms, now_us);
+        let timeout_us = u64::from(self.shared.config.state.timeout_ms).saturating_mul(1_000);
+        self.state_streams.postpone_calls(lost_us, timeout_us);
     }
 
     /// Runs the engine and its commands. Inputs that streams have queued come before `inputs`, so
@@ -245,6 +261,7 @@ impl Running {
         if tick_ms != self.tick_ms {
             self.tick_ms = tick_ms;
             self.host.set_tick_period_ms(tick_ms);
+            self.note_timer_start(now_us);
         }
     }
 
@@ -253,7 +270,7 @@ impl Running {
         if self.long_calls.is_far_from(self.engine.long_calls()) {
             self.share_long_calls();
         }
-        self.shared.set_usage(self.engine.usage());
+        self.shared.set_usage(self.engine.usage(), self.engine.refused_clients());
 
         let metrics = &self.shared.metrics;
         metrics

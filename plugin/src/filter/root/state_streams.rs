@@ -76,6 +76,8 @@ struct StateStream {
     phase: Phase,
     /// When the gRPC stream's current step times out, or when an idle stream gets its next ping.
     deadline_us: u64,
+    /// How far the worker's own delay has moved that deadline.
+    postponed_us: u64,
     /// From this time on, the gRPC stream is not used for new calls to the server.
     retires_at_us: u64,
     /// Whether the server has answered a ping on this gRPC stream. Some proxies break streams: they
@@ -261,6 +263,16 @@ impl StateStreams {
         timed_out.iter().filter_map(|stream| stream.phase.ended(without_reply(Some(504)))).collect()
     }
 
+    /// Gives the calls in flight `lost_us` more, because their replies may only wait for this worker
+    /// to read them. Each gets up to `max_us` in all, so that it can still try another server.
+    pub(super) fn postpone_calls(&mut self, lost_us: u64, max_us: u64) {
+        for stream in self.open.iter_mut().filter(|stream| !stream.is_free()) {
+            let more_us = lost_us.min(max_us.saturating_sub(stream.postponed_us));
+            stream.postponed_us = stream.postponed_us.saturating_add(more_us);
+            stream.deadline_us = stream.deadline_us.saturating_add(more_us);
+        }
+    }
+
     /// Cancels the gRPC streams whose current step has timed out, and returns them.
     fn cancel_timed_out(&mut self, host: &dyn Host, now_us: u64) -> Vec<StateStream> {
         let timed_out: Vec<_> = self
@@ -328,6 +340,7 @@ impl StateStreams {
             phase: Phase::Opening,
             deadline_us: now_us.saturating_add(STEP_TIMEOUT_US),
             retires_at_us: now_us.saturating_add(LIFETIME_US),
+            postponed_us: 0,
             is_proven: false,
         });
     }
@@ -386,6 +399,7 @@ impl StateStream {
 
     const fn enter(&mut self, phase: Phase, now_us: u64, limit_us: u64) {
         self.phase = phase;
+        self.postponed_us = 0;
         self.deadline_us = now_us.saturating_add(limit_us);
     }
 }

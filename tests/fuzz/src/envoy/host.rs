@@ -88,6 +88,8 @@ pub struct Envoy {
     pub executions: RefCell<BTreeMap<u32, Execution>>,
     /// The calls and streams that have just sent something into the network.
     pub outgoing: RefCell<Vec<u32>>,
+    /// Whether the filter may take a late tick for its own delay.
+    pub keeps_tick_period: Cell<bool>,
     /// Whether the rule lets requests pass while the server is away.
     may_pass: bool,
     /// Each shared value with its version.
@@ -227,6 +229,10 @@ impl Host for Envoy {
     }
 
     fn set_tick_period_ms(&self, _: u32) {}
+
+    fn keeps_tick_period(&self) -> bool {
+        self.keeps_tick_period.get()
+    }
 
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8> {
         match buffer {

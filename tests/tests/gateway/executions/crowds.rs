@@ -112,13 +112,16 @@ async fn a_crowd_of_claims_times_out(act: &mut Act<'_>) -> anyhow::Result<()> {
     let requests = (0..CROWD).map(|number| pay("/payments", &format!("late-{number}")));
     let mut crowd = send(requests, act);
     counts(act, "executions_in_flight", CROWD + OTHERS).await?;
-    // When Envoy goes on, every claim has timed out, and it has one turn to say so.
+    // When Envoy goes on, all claims have the same deadline, and it has one turn to answer them.
     act.stage.first_gateway().process().freeze()?;
     tokio::time::sleep(CLAIM_TIMEOUT).await;
     act.stage.first_gateway().process().thaw()?;
     let mut refused = 0;
     while let Some(response) = crowd.join_next().await {
-        check_problem(&response??, 503, "idempotency-state-unavailable")?;
+        // The gateway has been late itself, so it need not blame the server.
+        let response = response??;
+        check_problem(&response, 503, "idempotency-state-unavailable")
+            .or_else(|_| check_problem(&response, 503, "idempotency-gateway-overloaded"))?;
         refused += 1;
     }
     ensure!(refused == CROWD, "{refused} of {CROWD} got a response");

@@ -12,9 +12,19 @@ use serde_json::json;
 
 use super::decisions::{Operator, run};
 
+/// The `log` has a line with its duration for each of the `steps` of one request.
+fn check_steps(log: &str, request_id: &str, steps: &[&str]) -> anyhow::Result<()> {
+    for step in steps {
+        let start = format!(": {step} request_id=\"{request_id}\"");
+        let has_line = log.lines().any(|line| line.contains(&start) && line.contains(" took_us="));
+        ensure!(has_line, "no line for the {step} in {log}");
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_that_the_filter_decides_alone_are_counted_logged_and_need_a_person() {
-    let flags = &["--log", "info,latchkey_state::statistics=debug"];
+    let flags = &["--log", "info,latchkey_state=debug"];
     Stage::prove(Options { flags, ..Options::on(StoreKind::Sqlite) }, async |stage| {
         let act = Act::new(stage, &Narrator);
         let operator = Operator::new(&act)?;
@@ -35,7 +45,8 @@ async fn errors_that_the_filter_decides_alone_are_counted_logged_and_need_a_pers
                 201,
             )?;
             let log = gateway.process().log()?;
-            let line = log.lines().rfind(|line| line.contains("result=executed"));
+            // The filter reads the new level between two steps, so take a request with all of them.
+            let line = log.lines().rfind(|line| line.contains("result=executed took_us"));
             Ok(line.and_then(|line| line.split('"').nth(1)).map(str::to_owned))
         })
         .await?;
@@ -43,6 +54,15 @@ async fn errors_that_the_filter_decides_alone_are_counted_logged_and_need_a_pers
         ensure!(request_id.len() == 36, "the request's id is {request_id}");
         until("the server logs it too", async || {
             Ok(has_verdict(act.stage.server.log()?, &request_id).then_some(()))
+        })
+        .await?;
+        check_steps(
+            &gateway.process().log()?,
+            &request_id,
+            &["claim", "call", "report", "verdict"],
+        )?;
+        until("the server logs each step", async || {
+            Ok(check_steps(&act.stage.server.log()?, &request_id, &["claim", "report"]).ok())
         })
         .await?;
         ensure!(

@@ -5,15 +5,20 @@
 //! of them. Each operation has a deadline on the store's clock (`void_after`), after which it does
 //! nothing. So none is sent until a reply has brought the store's time.
 
+mod failed_calls;
+pub(super) mod lanes;
+pub(super) mod pacing;
+
 use latchkey_core::config::RuleMode;
 use latchkey_core::operation::{Event, Operation};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{Message, RawReply, encode_operation, read_result, state_v1 as wire};
 
+use self::failed_calls::read_call_result;
+use self::lanes::{Batch, Lane};
+use self::pacing::Gathering;
 use super::execution::{Need, OperationState, Stage};
-use super::failed_calls::read_call_result;
-use super::lanes::{Batch, Lane};
-use super::pacing::Gathering;
+use super::log::reply_name;
 use super::{CallResult, Command, Engine};
 
 /// The longest time without a call to the server. Then the gateway sends a heartbeat.
@@ -25,7 +30,7 @@ const CLOCK_FETCH_INTERVAL_US: u64 = 250_000;
 
 /// The most operations in one call. With a small stored response for each claim, the reply stays
 /// far below its size limit.
-const OPERATIONS_MAX: usize = 256;
+pub(super) const OPERATIONS_MAX: usize = 256;
 
 /// A batch takes no more operations once it is this large, in bytes. Even if its last operation has
 /// the largest possible size, the call stays below the server's limit of 4 MiB.
@@ -35,6 +40,10 @@ impl Engine {
     /// Sends the queued operations to the server, up to each queue's limit on concurrent calls. If
     /// nothing can be sent, may send an empty call instead. `out` gets the commands for the calls.
     pub(super) fn flush(&mut self, now_us: u64, out: &mut Vec<Command>) {
+        if self.is_probe_due(now_us) {
+            self.send_empty_call(now_us, out);
+        }
+
         let is_clock_known = self.clock.at(now_us).is_some();
         if !is_clock_known || self.lanes.is_empty() {
             self.send_empty_call_if_due(now_us, out);
@@ -80,8 +89,13 @@ impl Engine {
         let is_due =
             self.last_call_us.is_none_or(|last_us| now_us.saturating_sub(last_us) >= interval_us);
         if is_due {
-            self.send_batch(Batch::new(Lane::Usual, now_us), Vec::new(), out);
+            self.send_empty_call(now_us, out);
         }
+    }
+
+    fn send_empty_call(&mut self, now_us: u64, out: &mut Vec<Command>) {
+        self.last_empty_call_us = Some(now_us);
+        self.send_batch(Batch::new(Lane::Usual, now_us), Vec::new(), out);
     }
 
     /// Takes the operations for one call from the front of the queue `lane`. A failed batch is
@@ -92,6 +106,7 @@ impl Engine {
         let mut batch = Batch { group, ..Batch::new(lane, now_us) };
         let mut operations = Vec::with_capacity(self.lanes.of(lane).len().min(operations_max));
 
+        let new_claims_before = self.lanes.new_claims();
         let mut bytes = 0_usize;
         while operations.len() < operations_max && bytes <= BATCH_BYTES_MAX {
             let Some(id) = self.lanes.pop_if_in_group(lane, group) else { break };
@@ -105,6 +120,7 @@ impl Engine {
             operations.push(operation);
         }
 
+        batch.new_claims = new_claims_before.saturating_sub(self.lanes.new_claims());
         (batch, operations)
     }
 
@@ -112,6 +128,7 @@ impl Engine {
     /// longer has anything to send in `lane`.
     fn take_operation(&mut self, id: u64, lane: Lane, now_us: u64) -> Option<wire::Operation> {
         let timeout_us = self.call_timeout_us(lane);
+        let first_claim_deadline_us = self.first_claim_deadline_us(now_us);
         let execution = self.executions.get_mut(&id)?;
         if execution.operation != OperationState::Queued {
             return None;
@@ -149,6 +166,12 @@ impl Engine {
         // it is already waiting.
         message.may_wait = rule_allows_waiting && is_new_request;
         message.waits = matches!(execution.stage, Stage::Waiting { .. });
+
+        if execution.waits_for_first_call()
+            && let Stage::Claiming { give_up_us, .. } = &mut execution.stage
+        {
+            *give_up_us = first_claim_deadline_us.max(*give_up_us);
+        }
 
         execution.operation = OperationState::Sent { need, at_us: now_us };
         // The same deadline on our own clock. An unanswered operation is not resent before it.
@@ -188,7 +211,7 @@ impl Engine {
             timeout_ms: self.call_timeout_ms(batch.lane),
         });
         self.last_call_us = Some(batch.sent_us);
-        self.batches.insert(id, Batch { reported, ..batch });
+        self.batches.insert(id, Batch { reported, lost_before_us: self.delay.lost_us(), ..batch });
     }
 
     fn rule_names_in(&self, mode: RuleMode) -> Vec<String> {
@@ -237,11 +260,15 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        let timeout_us = self.call_timeout_us(batch.lane);
-        // Update the estimate of the store's clock, on which the deadlines are based.
-        self.clock.observe(reply.now_us, now_us, timeout_us);
+        self.health.note_reply(!batch.executions.is_empty(), self.delay.working_us(now_us));
+
+        // Update the estimate of the store's clock, on which the deadlines are based. A busy worker
+        // can read a reply after the call's timeout. That reply's time is old, but not wrong.
+        let took_us = now_us.saturating_sub(batch.sent_us);
+        let age_max_us = self.call_timeout_us(batch.lane).max(took_us);
+        self.clock.observe(reply.now_us, now_us, age_max_us);
         if batch.lane == Lane::Usual {
-            self.round_trip.observe(now_us.saturating_sub(batch.sent_us));
+            self.round_trip.observe(took_us);
         }
 
         if batch.group.is_some() {
@@ -255,7 +282,17 @@ impl Engine {
 
         let mut results = reply.results.into_iter();
         for id in batch.executions {
-            match results.next().map(|result| read_result(&result)) {
+            let result = results.next().map(|result| read_result(&result));
+            if self.is_debugging {
+                let reply = if let Some(Ok((result, _))) = &result {
+                    reply_name(result)
+                } else {
+                    "invalid"
+                };
+                self.log_operation(id, reply, now_us, out);
+            }
+
+            match result {
                 Some(Ok((result, key_standing))) => {
                     self.on_operation_result(id, result, key_standing, now_us, out);
                 }

@@ -8,8 +8,8 @@
 //! held back in two ways. *Spacing* lets it wait for a call in flight, but only for a part of a
 //! round trip. *Gathering* lets it wait a moment after a large call has ended.
 
-use super::Engine;
 use super::lanes::{Batch, Lane};
+use crate::engine::Engine;
 
 /// Concurrent calls to the server per queue when latency is low. More would only make batches
 /// smaller.
@@ -37,7 +37,7 @@ const GATHER_US: u64 = 1_000;
 /// A short delay of the next batch under load. The clients that were just answered will soon send
 /// more requests, and waiting for those saves calls to the server.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Gathering {
+pub(in crate::engine) struct Gathering {
     until_us: u64,
     /// Once this many operations are queued, the batch is sent to the server without further delay.
     operations: usize,
@@ -46,7 +46,7 @@ pub(super) struct Gathering {
 impl Gathering {
     /// The batching delay after a call with `answered` operations, while `waiting` others are
     /// queued.
-    pub(super) fn after(answered: usize, waiting: usize, now_us: u64) -> Self {
+    pub(in crate::engine) fn after(answered: usize, waiting: usize, now_us: u64) -> Self {
         if answered < BUSY_OPERATIONS {
             return Self::default();
         }
@@ -66,7 +66,7 @@ impl Engine {
     }
 
     /// How many more calls to the server the queue `lane` may start now.
-    pub(super) fn free_calls(&mut self, lane: Lane, now_us: u64) -> usize {
+    pub(in crate::engine) fn free_calls(&mut self, lane: Lane, now_us: u64) -> usize {
         let ready = self.lanes.of(lane).len();
         if ready == 0 || (lane == Lane::Usual && self.is_gathering(now_us)) {
             return 0;
@@ -126,7 +126,7 @@ impl Engine {
     }
 
     /// Whether large responses are sent to the server one at a time, because one has just failed.
-    pub(super) fn is_serial(&self, lane: Lane, now_us: u64) -> bool {
+    pub(in crate::engine) fn is_serial(&self, lane: Lane, now_us: u64) -> bool {
         lane == Lane::Large && now_us < self.lanes.serial_until_us
     }
 

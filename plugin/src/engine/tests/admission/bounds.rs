@@ -4,9 +4,9 @@ use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
 
-use super::fixture::{Fixture, LEASE, PATIENCE, SECOND_CALL, answered};
-use super::replies::*;
 use crate::engine::Input;
+use crate::engine::tests::fixture::{Fixture, LEASE, PATIENCE, SECOND_CALL, answered};
+use crate::engine::tests::replies::*;
 use crate::metric::Metric;
 
 const OVERLOADED: &str = "gateway_overloaded";
@@ -28,6 +28,7 @@ fn requests_over_the_limit_of_concurrent_executions_are_rejected_before_they_cla
     let mut it = Fixture::greeted_with(|json| json["limits"]["executions_max"] = 2.into());
     let (running, _) = (it.running("k1"), it.running("k2"));
     let third = it.submit("k3");
+    it.pass(PATIENCE);
     let answer = it.response(third);
     assert_eq!((answer.status, answer.outcome), (503, OVERLOADED));
     assert_eq!(answer.retry_after, Some(RetryAfter { least_s: 1, most_s: 8 }));
@@ -150,21 +151,4 @@ fn a_request_rejected_early_by_a_full_worker_counts_in_the_overload_metric() {
     let mut it = Fixture::greeted();
     it.feed(Input::Overloaded);
     assert_eq!(it.counts, [Metric::Overloads]);
-}
-
-#[test]
-fn a_client_with_many_slow_requests_leaves_room_for_another() {
-    let mut it =
-        Fixture::greeted_with(|json| json["limits"] = serde_json::json!({"executions_max": 40}));
-    let mut submit = |client: &str| {
-        let mut input = it.submission("k1", b"");
-        if let Input::Submit { request, .. } = &mut input {
-            client.clone_into(&mut request.claim.subject.client);
-        }
-        it.feed(input);
-        it.answers.pop().is_none()
-    };
-    assert_eq!((0..100).filter(|_| submit("globex")).count(), 20);
-    assert!((0..10).all(|_| submit("acme")));
-    assert!(submit("initech"));
 }

@@ -8,9 +8,9 @@
 use latchkey_core::http::classify::{Origin, Route, origin};
 use latchkey_core::wire::{NOT_APPLIED_HEADER, RawReply, read_reply};
 
-use super::execution::{Execution, Need, OperationState, Stage};
 use super::lanes::Batch;
-use super::{CallResult, Command, Engine};
+use crate::engine::execution::{Execution, Need, OperationState, Stage};
+use crate::engine::{CallResult, Command, Engine};
 use crate::metric::Metric;
 
 /// The longest backoff before an operation is resent to the server. It is a quarter of the shortest
@@ -50,7 +50,7 @@ enum CallFailure {
 }
 
 /// Why a call to the server got no reply.
-pub(super) struct CallError {
+pub(in crate::engine) struct CallError {
     failure: CallFailure,
     /// The cause of the failure, for the log.
     message: String,
@@ -58,7 +58,7 @@ pub(super) struct CallError {
 
 impl Engine {
     /// Handles a failed call to the server: schedules a retry of each operation in `batch`.
-    pub(super) fn on_batch_failure(
+    pub(in crate::engine) fn on_batch_failure(
         &mut self,
         batch: Batch,
         error: &CallError,
@@ -69,19 +69,31 @@ impl Engine {
         // losing them.
         self.unreported = self.unreported.plus(batch.reported);
         out.push(Command::Count(Metric::StateCallsFailed));
+
+        // The worker's own delay can explain a timeout, which then says nothing about the server.
+        let is_delayed = error.failure == CallFailure::Unknown
+            && self.delay.was_slow_since(batch.lost_before_us);
         // Keep this wording: the alerts of released versions tell operators to search the log for
         // it.
-        self.warn(now_us, &format!("a call to the state failed: {}", error.message), out);
+        let hint = if is_delayed { ". This worker itself was late" } else { "" };
+        self.warn(now_us, &format!("a call to the state failed: {}{hint}", error.message), out);
+
+        self.health.note_failure(self.delay.working_us(batch.sent_us), is_delayed);
 
         // Split the failed batch in two, because one of its operations may be the cause. Each
-        // further failure halves it again, until the bad operation is alone.
+        // further failure halves it again, until the bad operation is alone. But smaller batches
+        // would only slow down a worker that is late already.
         let (first_group, second_group) = match error.failure {
             CallFailure::NeverSent | CallFailure::NotApplied | CallFailure::Void => (None, None),
+            CallFailure::Unknown if is_delayed => (batch.group, batch.group),
             CallFailure::Unknown => (Some(self.allocate_id()), Some(self.allocate_id())),
         };
         let half = batch.executions.len() / 2;
         for (index, id) in batch.executions.into_iter().enumerate() {
             let group = if index < half { first_group } else { second_group };
+            if self.is_debugging {
+                self.log_operation(id, "none", now_us, out);
+            }
             self.retry_later(id, error.failure, group, now_us);
             self.remove_if_finished(id);
         }
@@ -89,12 +101,12 @@ impl Engine {
 
     /// Retries an operation that had no effect, usually because it arrived after its deadline. The
     /// backoff avoids a busy loop if the estimate of the store's clock stays wrong.
-    pub(super) fn retry_void(&mut self, id: u64, now_us: u64) {
+    pub(in crate::engine) fn retry_void(&mut self, id: u64, now_us: u64) {
         self.retry_later(id, CallFailure::Void, None, now_us);
     }
 
     /// Retries an operation that got no usable reply, and may have taken effect.
-    pub(super) fn retry_unanswered(&mut self, id: u64, now_us: u64) {
+    pub(in crate::engine) fn retry_unanswered(&mut self, id: u64, now_us: u64) {
         self.retry_later(id, CallFailure::Unknown, None, now_us);
     }
 
@@ -162,7 +174,7 @@ impl CallError {
 }
 
 /// The server's reply in `result`, or why there is none.
-pub(super) fn read_call_result(result: CallResult) -> Result<RawReply, CallError> {
+pub(in crate::engine) fn read_call_result(result: CallResult) -> Result<RawReply, CallError> {
     // Some of Envoy's own errors, such as a refused connection, prove that nothing was sent.
     let failure_by_origin = match origin(Route::Direct, &result.facts()) {
         Origin::NeverSent => CallFailure::NeverSent,

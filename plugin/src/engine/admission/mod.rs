@@ -1,0 +1,266 @@
+//! Admits new requests as executions, lets them wait in the queue, or refuses them.
+//!
+//! A refusal costs Envoy almost half as much as a success, and its client comes back. So refusals
+//! would keep a worker busy long after a surge. As in linkerd2-proxy's queue, a request that finds
+//! no *place* waits while places keep coming free. If none does, the queue has *stalled*, and fails
+//! fast until the next request finds a place.
+//!
+//! A request has a place if `limits` allow another execution for its client, and the next call to
+//! the server is not full already. So new claims never pile up in front of admitted work. A worker
+//! that is late has only a few of them under way: more would lengthen each turn of its
+//! event loop, and so delay all calls.
+//!
+//! A session's request (`one_at_a_time`) never waits in the queue. The server recognises a double
+//! click only if the second claim comes while the first request runs, so a wait could pay twice.
+
+pub(super) mod delay;
+pub(super) mod outage;
+pub(super) mod queue;
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use latchkey_core::config::{Execute, ExecuteTo, Limits};
+
+use self::queue::NewRequest;
+use super::batch::OPERATIONS_MAX;
+use super::client::{overloaded, state_failure};
+use super::execution::Execution;
+use super::{Command, Engine, Usage};
+use crate::metric::Metric;
+use crate::responses::HttpResponse;
+
+/// The most requests in a worker's queue. One client's usual share of it is several seconds' work.
+pub const QUEUED_MAX: u32 = 16_384;
+
+/// The longest that overload keeps a client waiting, well below the usual timeouts of clients.
+pub(super) const OVERLOAD_WAIT_MAX_US: u64 = 10_000_000;
+
+/// How many first claims a late worker has under way. Their work takes it some tens of ms.
+const LATE_WORKER_CLAIMS: usize = 64;
+
+/// The most clients whose requests are refused before they are read. Each is checked at each event.
+const REFUSED_CLIENTS_MAX: usize = 32;
+
+/// Whether the queue moves, and whom it has no room for.
+#[derive(Debug, Default)]
+pub(super) struct Admission {
+    /// When a queued request last got a place, in working time.
+    moved_us: u64,
+    is_stalled: bool,
+    refused_clients: Rc<BTreeSet<String>>,
+}
+
+impl Engine {
+    /// Clients whose next request would be refused, so that it need not be read and hashed first.
+    #[must_use]
+    pub fn refused_clients(&self) -> &Rc<BTreeSet<String>> {
+        &self.admission.refused_clients
+    }
+
+    /// Whether requests wait for a place, or have just waited in vain.
+    pub(super) fn lacks_places(&self) -> bool {
+        self.admission.is_stalled || !self.queue.is_empty()
+    }
+
+    /// Starts an execution for `request`, or queues it, or refuses it.
+    pub(super) fn submit(&mut self, request: NewRequest, now_us: u64, out: &mut Vec<Command>) {
+        let client = request.client();
+        if !self.has_memory_for(client, request.bytes) {
+            return self.refuse(&request, out);
+        }
+
+        let is_next =
+            request.is_session() || (!self.queue.has_client(client) && self.takes_claims(now_us));
+        if is_next && self.memory.add(client, request.bytes, &self.config.limits) {
+            self.start_execution(request, now_us, out);
+        } else if request.is_session() && self.is_outage(now_us) {
+            self.give_up_without_claim(&request, out);
+        } else if !request.is_session() && self.may_queue(client, now_us) {
+            self.queue.push(request);
+        } else {
+            if self.admission.refused_clients.len() < REFUSED_CLIENTS_MAX {
+                Rc::make_mut(&mut self.admission.refused_clients).insert(client.to_owned());
+            }
+            self.refuse(&request, out);
+        }
+    }
+
+    /// Gives the free places to queued requests. Returns whether any has got one.
+    pub(super) fn admit_queued(&mut self, now_us: u64, out: &mut Vec<Command>) -> bool {
+        let mut has_admitted = false;
+        while !self.queue.is_empty() && self.takes_claims(now_us) {
+            let Self { queue, memory, config, .. } = self;
+            let fits = |request: &NewRequest| {
+                let needed = Usage { executions: 1, bytes: request.bytes };
+                memory.has_room(request.client(), needed, &config.limits)
+            };
+            let Some(request) = queue.pop_next(fits) else { break };
+
+            self.log_queued(&request, now_us, out);
+            self.memory.add_unchecked(request.client(), request.bytes);
+            self.admission.moved_us = self.delay.working_us(now_us);
+            self.start_execution(request, now_us, out);
+            has_admitted = true;
+        }
+        has_admitted
+    }
+
+    /// Answers the queued requests that have waited too long.
+    pub(super) fn time_out_queued(&mut self, now_us: u64, out: &mut Vec<Command>) {
+        self.queue.drop_gone();
+
+        // After a failed call, probes will show whether this is an outage or overload.
+        let is_outage = self.is_outage(now_us);
+        let is_cause_known = is_outage || !self.health.is_in_doubt();
+
+        let patience_us = self.client_wait_max_us();
+        let working_us = self.delay.working_us(now_us);
+        let moved_us = self.admission.moved_us;
+        let has_waited_in_vain = |request: &NewRequest| {
+            let waited_us = working_us.saturating_sub(request.arrived_working_us.max(moved_us));
+            is_cause_known && waited_us >= patience_us
+        };
+        let wait_max_us = OVERLOAD_WAIT_MAX_US.saturating_add(patience_us);
+        let overdue = self.queue.take_overdue(|request| {
+            has_waited_in_vain(request) || now_us.saturating_sub(request.arrived_us) >= wait_max_us
+        });
+
+        for request in overdue {
+            self.log_queued(&request, now_us, out);
+            if is_outage && has_waited_in_vain(&request) {
+                self.give_up_without_claim(&request, out);
+            } else {
+                self.admission.is_stalled |= has_waited_in_vain(&request);
+                self.refuse(&request, out);
+            }
+        }
+    }
+
+    /// Refuses queued requests while the responses of admitted ones need their memory, and forgets
+    /// the refused clients for which there is room again.
+    pub(super) fn balance_queue(&mut self, now_us: u64, out: &mut Vec<Command>) {
+        while !self.queue.is_empty()
+            && self.usage().bytes > self.config.limits.bytes_max
+            && let Some(request) = self.queue.pop_next(|_| true)
+        {
+            self.refuse(&request, out);
+        }
+
+        if self.admission.refused_clients.is_empty() {
+            return;
+        }
+        let has_room = |client: &String| {
+            let needed = Usage { executions: 1, bytes: 0 };
+            let has_place = !self.queue.has_client(client)
+                && self.takes_claims(now_us)
+                && self.memory.has_room(client, needed, &self.config.limits);
+            has_place || self.may_queue(client, now_us)
+        };
+        if self.admission.refused_clients.iter().any(has_room) {
+            self.admission.refused_clients = Rc::default();
+        }
+    }
+
+    /// Whether any client's request could be claimed now.
+    fn takes_claims(&self, now_us: u64) -> bool {
+        self.lanes.usual.len() < OPERATIONS_MAX
+            && self.memory.total().executions < self.config.limits.executions_max.into()
+            && !self.is_outage(now_us)
+            && (self.delay.is_punctual() || self.claims_under_way() < LATE_WORKER_CLAIMS)
+    }
+
+    /// How many first claims are in the next call, or in calls that have no reply yet.
+    fn claims_under_way(&self) -> usize {
+        let sent = self.batches.values().map(|batch| batch.new_claims);
+        sent.fold(self.lanes.new_claims(), usize::saturating_add)
+    }
+
+    /// Queued requests share `limits.bytes_max` with executions.
+    fn has_memory_for(&self, client: &str, bytes: u64) -> bool {
+        self.memory.has_bytes_next_to(self.queue.ledger(), client, bytes, &self.config.limits)
+    }
+
+    /// An outage uses up no limit: its requests wait for a probe even if the queue has stalled.
+    fn may_queue(&self, client: &str, now_us: u64) -> bool {
+        if self.admission.is_stalled && !self.is_outage(now_us) {
+            return false;
+        }
+
+        let limits = Limits { executions_max: QUEUED_MAX, ..self.config.limits };
+        self.queue.ledger().has_room(client, Usage { executions: 1, bytes: 0 }, &limits)
+    }
+
+    /// Starts the execution of a `request` whose memory is counted already.
+    fn start_execution(&mut self, request: NewRequest, now_us: u64, out: &mut Vec<Command>) {
+        self.admission.is_stalled = false;
+        let waited_us = self.delay.working_us(now_us).saturating_sub(request.arrived_working_us);
+        let give_up_us = now_us.saturating_add(self.client_wait_max_us().saturating_sub(waited_us));
+        let is_session = request.is_session();
+
+        let NewRequest { stream, guarded, cluster, bytes, arrived_us, .. } = request;
+        let Some(rule) = self.config.rules.get(guarded.rule) else { return };
+        // In detached mode the filter calls the upstream itself, through the rule's cluster or the
+        // route's. In attached mode Envoy's router sends the request, so the cluster is unused.
+        let cluster = match (&rule.execute, cluster) {
+            (Execute::Detached { to: ExecuteTo::Cluster(cluster), .. }, _) => cluster.clone(),
+            (Execute::Detached { to: ExecuteTo::Direct, .. } | Execute::Attached, of_route) => {
+                of_route.unwrap_or_default()
+            }
+        };
+        // If the server has just told an identical request to wait, this one need not ask again.
+        let joins_waiters = rule.on_conflict.wait_ms > 0 && self.can_join_waiters(&guarded, now_us);
+
+        let id = self.allocate_id();
+        let mut execution =
+            Box::new(Execution::new(stream, *guarded, bytes, cluster, arrived_us, give_up_us));
+        execution.lost_before_us = self.delay.lost_us();
+        self.executions.insert(id, execution);
+
+        if joins_waiters {
+            self.join_waiters(id, now_us, out);
+        } else if is_session {
+            // The report of its twin must not overtake this claim.
+            self.enqueue(id, None, now_us);
+        } else {
+            self.lanes.push_new_claim(id);
+        }
+    }
+
+    /// The earliest deadline for a claim that is first sent now. Its wait so far counts only as far
+    /// as the server has answered nobody, and it gets at least one call.
+    pub(super) fn first_claim_deadline_us(&self, now_us: u64) -> u64 {
+        let silent_us = self.delay.working_us(now_us).saturating_sub(self.health.answered_us());
+        let left_us = self.client_wait_max_us().saturating_sub(silent_us);
+        now_us.saturating_add(left_us.max(self.timeout_us()))
+    }
+
+    fn refuse(&self, request: &NewRequest, out: &mut Vec<Command>) {
+        let Some(rule) = self.config.rules.get(request.guarded.rule) else { return };
+
+        out.push(Command::Count(Metric::Overloads));
+        out.push(request.answer(overloaded(rule)));
+    }
+
+    /// Does what `on_state_failure` says.
+    fn give_up_without_claim(&self, request: &NewRequest, out: &mut Vec<Command>) {
+        let Some(rule) = self.config.rules.get(request.guarded.rule) else { return };
+
+        out.push(Command::Count(Metric::StateFailures));
+        match state_failure(rule, &request.guarded.claim) {
+            Some(response) => out.push(request.answer(response)),
+            None => out.extend(Command::pass(request.stream, rule)),
+        }
+    }
+}
+
+impl NewRequest {
+    fn is_session(&self) -> bool {
+        self.guarded.claim.subject.is_session
+    }
+
+    fn answer(&self, response: HttpResponse) -> Command {
+        let answer = if self.guarded.cross_origin { response.exposed() } else { response };
+        Command::Answer { stream: self.stream, answer, attempt: None }
+    }
+}

@@ -1,0 +1,5 @@
+//! Which requests get a place, wait for one, or are refused.
+
+mod bounds;
+mod outages;
+mod surges;
