@@ -250,6 +250,15 @@ statistics! {
         /// count them, so that outdated filters' are included.
         #[serde(default, skip_serializing_if = "is_zero")]
         unknown_without_4xx: UnknownWithout4xx = 104,
+        /// The part of the result `idempotency-gateway-overloaded` for which the gateway itself lacked CPU time.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        slow_gateway: SlowGateway = 106,
+        /// The part of that result for which most of the gateway's requests waited for the server or its store.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        slow_store: SlowStore = 107,
+        /// The part of that result for which most of the gateway's requests waited for the service.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        slow_service: SlowService = 108,
     }
     Observed {
         /// All of them.

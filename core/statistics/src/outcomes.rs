@@ -75,7 +75,7 @@ impl Statistic {
     }
 
     /// The statistic for a `result` that a gateway has reported with this `headline`: the word for
-    /// what the service's response means, such as `declined`.
+    /// what the service's response means, such as `declined`, or for the cause of an overload.
     #[must_use]
     pub fn of_headline(result: RequestResult, headline: &str) -> Option<Self> {
         Some(match (result, headline) {
@@ -90,6 +90,9 @@ impl Statistic {
             (RequestResult::OutcomeUnknown | RequestResult::AttemptsExhausted, "stopped") => {
                 Self::StoppedRetries
             }
+            (RequestResult::GatewayOverloaded, "slow_gateway") => Self::SlowGateway,
+            (RequestResult::GatewayOverloaded, "slow_store") => Self::SlowStore,
+            (RequestResult::GatewayOverloaded, "slow_service") => Self::SlowService,
             _ => return None,
         })
     }

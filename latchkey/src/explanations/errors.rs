@@ -78,8 +78,8 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         Kind::UpstreamUnavailable => ("503", "This attempt did not reach the service."),
         Kind::GatewayOverloaded => (
             "503",
-            "The gateway has reached its `limits`, usually because the service or the store is \
-             slow.",
+            "The gateway has reached its `limits`, and no place came free in time. The status says \
+             which part is slow.",
         ),
         Kind::TooManyHeld => (
             "503",

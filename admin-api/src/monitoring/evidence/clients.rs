@@ -22,7 +22,7 @@ const HANG_UPS_PER_ANSWER: u64 = 5;
 
 /// The statistics that a client keeps although they are no [`Setback`]. They tell requests from
 /// their retries, or explain other findings.
-pub(super) const ATTEMPTS: [Statistic; 10] = [
+pub(super) const ATTEMPTS: [Statistic; 13] = [
     Statistic::NotDone5xx,
     Statistic::NotDoneWithoutError,
     Statistic::Failures,
@@ -32,6 +32,9 @@ pub(super) const ATTEMPTS: [Statistic; 10] = [
     Statistic::ReExecutions,
     Statistic::Held,
     Statistic::OverBudget,
+    Statistic::SlowGateway,
+    Statistic::SlowStore,
+    Statistic::SlowService,
     Statistic::Result(RequestResult::Replayed),
 ];
 

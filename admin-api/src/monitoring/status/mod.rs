@@ -7,6 +7,7 @@
 
 mod findings;
 mod fleet;
+mod overload;
 mod payments;
 mod rules;
 mod statuses;

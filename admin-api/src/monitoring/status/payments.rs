@@ -15,9 +15,9 @@ use latchkey_api::text::{count, many, span};
 use latchkey_core::request::misses::Reason;
 use latchkey_state::statistics::{NO_RULE, Statistic, Width};
 
-use super::Facts;
 use super::findings::{OUTAGES, line, of_rule, since};
 use super::rules::{MISSES, explain, of_request};
+use super::{Facts, overload};
 use crate::monitoring::evidence::failing::Failing;
 use crate::monitoring::evidence::measures::{ENOUGH, FAILING_SHARE};
 use crate::monitoring::evidence::not_done::DeniedSuccesses;
@@ -101,6 +101,14 @@ impl Facts {
     fn failures_or_outage(&self, rule: &str, failing: &Failing<'_>, succeeded: u64) -> Finding {
         let status = if failing.is_4xx { self.leading_status(rule, failing) } else { None };
         let errors = failures(rule, failing, status, succeeded);
+        if failing.leading == Statistic::Result(RequestResult::GatewayOverloaded) {
+            let count = |what| {
+                let clients =
+                    self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values());
+                clients.map(|client| client.of(&[what]).since(failing.since_s)).sum()
+            };
+            return overload::with_slow_part(errors, count);
+        }
         if failing.is_4xx || !is_outage(failing.leading) {
             return errors;
         }

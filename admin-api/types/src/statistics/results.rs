@@ -138,7 +138,7 @@ pub fn remedy(code: &str) -> &'static str {
             "Envoy cannot reach the service. Repair the service, or its cluster in Envoy."
         }
         GatewayOverloaded => {
-            "The gateway has reached its `limits`. Find out why the service or the store is slow."
+            "The gateway has had no place for these requests. The status says which part is slow."
         }
         TooManyHeld => "The rule keeps no more held events. Decide the stuck keys.",
         PayloadTooLarge => {
