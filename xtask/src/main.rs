@@ -72,8 +72,8 @@ Latchkey's commands
         --against  also another build of Latchkey; repeat it for more. A single one is the base of the last ratios
         --http     also with state.stream: false
         --labels   also with a label on each key
-  cargo xtask bench outage|groups|hostile|network|questions|scale|snapshot|start|store|strangers|stuck [--help]
-        Measures retries in an outage, the groups of many stuck keys, payments under attack, long links,
+  cargo xtask bench outage|groups|hostile|network|questions|scale|snapshot|start|store|strangers|stuck|surge [--help]
+        Measures retries in an outage, a surge, the groups of many stuck keys, payments under attack, long links,
         many gateways, an old snapshot in Postgres, the admin API with many keys, a flood of forged
         events, stuck keys among many that wait for a retry, questions about many held keys, or a start
         on a large file. --help builds the benchmark and lists its options.

@@ -20,6 +20,7 @@ mod start;
 mod store;
 mod strangers;
 mod stuck;
+mod surge;
 
 use std::path::Path;
 use std::time::Duration;
@@ -39,6 +40,7 @@ pub use start::{StartPlan, start};
 pub use store::{Filler, StorePlan, StoreReport, store};
 pub use strangers::{StrangersPlan, strangers};
 pub use stuck::{StuckPlan, stuck};
+pub use surge::{Surge, SurgePlan, surge};
 
 /// The longest warm-up of a load, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_secs(1);

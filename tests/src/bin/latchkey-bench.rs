@@ -98,6 +98,9 @@ enum Other {
     Stuck(bench::StuckPlan),
     /// Lists 50,000 stuck keys with their groups. Fails if that takes over twice as long as reading them.
     Groups(bench::GroupsPlan),
+    /// Finds the capacity of Envoy alone and of Latchkey, and gives each a surge beyond it. Fails if
+    /// too few operations succeed, a late first try fails, a key is stuck, or anything runs twice.
+    Surge(bench::SurgePlan),
 }
 
 #[derive(Args)]
@@ -207,6 +210,11 @@ async fn main() -> ExitCode {
             Some(Other::Groups(plan)) => {
                 let is_quick = bench::groups(&plan, |row| println!("{row}")).await?;
                 Ok(if is_quick { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
+            Some(Other::Surge(plan)) => {
+                let surge = bench::surge(&plan, |row| println!("{row}")).await?;
+                save(plan.picture, || surge.picture())?;
+                Ok(if surge.is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
             }
             Some(Other::Stuck(plan)) => {
                 let is_quick = bench::stuck(&plan, |row| println!("{row}")).await?;

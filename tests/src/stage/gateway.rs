@@ -55,7 +55,7 @@ impl Gateway {
         let Parts { tools, folder, watchdog, state_tls, .. } = *parts;
         let (address, admin) = (ports::free()?, ports::free()?);
         let printed = printed::bootstrap(parts, address)?;
-        let mut setup = Setup::new(&printed, configuration(), address, folder)?;
+        let mut setup = Setup::new(&printed, configuration(), address, parts.upstream, folder)?;
         // Its lines would hide Envoy's warnings, and benchmarks would measure them.
         setup.ingress.remove("          access_log:", "          # Route timeouts")?;
         change(&mut setup)?;

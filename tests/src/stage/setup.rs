@@ -32,6 +32,8 @@ pub struct Setup {
     pub inner: Yaml,
     /// Where clients will reach it.
     pub address: SocketAddr,
+    /// Where it finds the payments service.
+    pub upstream: SocketAddr,
     /// Where the stage keeps its files.
     pub folder: PathBuf,
     /// How many workers Envoy has.
@@ -53,6 +55,7 @@ impl Setup {
         bootstrap: &str,
         filter: Value,
         address: SocketAddr,
+        upstream: SocketAddr,
         folder: &Path,
     ) -> anyhow::Result<Self> {
         let at = bootstrap.find(INNER).with_context(|| missing(INNER))?;
@@ -62,6 +65,7 @@ impl Setup {
             ingress: Yaml(ingress.to_owned()),
             inner: Yaml(inner.to_owned()),
             address,
+            upstream,
             folder: folder.to_path_buf(),
             workers: 2,
             dynamic_listeners: false,
