@@ -119,7 +119,18 @@ pub struct Claim {
     pub omits_deliveries: bool,
 }
 
+/// A claim that is older than this has been held up, as by an outage. A younger one cannot be told
+/// from a client's next request, because servers' clocks differ a little.
+const LATE_CLAIM_US: u64 = 20_000;
+
 impl Claim {
+    /// Under `one_at_a_time`: whether another request of the session may have run and ended since
+    /// this one reached its gateway.
+    #[must_use]
+    pub const fn is_late(&self) -> bool {
+        self.waited || self.age_us > LATE_CLAIM_US
+    }
+
     /// Replaces credentials with their digests in the key's current and previous identifiers. See
     /// [`Subject::apply_mask`].
     pub fn apply_masks(&mut self) {

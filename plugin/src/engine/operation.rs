@@ -17,11 +17,6 @@ use super::execution::{Execution, Need, Report, Stage};
 /// reach the server.
 const DROPPED_BODY_SALT_MASK: u8 = 0xff;
 
-/// A session's claim that is older than this carries the request's cookies, like the claim of a
-/// request that has waited for another. A response may have changed those cookies meanwhile, and
-/// the server checks that.
-const SLOW_CLAIM_US: u64 = 20_000;
-
 impl Execution {
     /// The operation that the execution has to send to the server now.
     pub(super) fn needs(&self, now_us: u64) -> Need {
@@ -70,8 +65,8 @@ impl Execution {
         let age_us = now_us.saturating_sub(self.arrived_us);
         let mut claim = Claim { age_us, ..self.claim.clone() };
 
-        let may_have_stale_cookies = claim.waited || age_us > SLOW_CLAIM_US;
-        if may_have_stale_cookies
+        // A response may have changed the request's cookies meanwhile, and the server checks that.
+        if claim.is_late()
             && let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } = &self.stage
         {
             request.digests.add_cookies(&mut claim.subject, secrets);

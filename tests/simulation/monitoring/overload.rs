@@ -104,3 +104,20 @@ async fn a_sessions_requests_name_an_outage_although_their_withdrawals_fill_the_
     }
     assert_eq!(got(&site, "idempotency-state-unavailable"), 20);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_double_click_pays_once_if_one_click_reaches_the_server_only_after_the_other_has_ended() {
+    let mut site = Site::open().await;
+    let rule = json!({"paths": ["/checkout"], "one_at_a_time": "cookie:sessionid", "execute": {"direct": true}});
+    site.start_gateway(configuration(&[rule])).await;
+    let click = || Request::new("/checkout", "", "1001").with("cookie", "sessionid=1");
+
+    site.is_cut_off = true;
+    site.send(0, click()).await;
+    site.is_cut_off = false;
+    site.clock.advance(1_000);
+    site.gateways[0].envoy.now_us.update(|now_us| now_us + 1_000);
+    site.send(0, click()).await;
+    site.pass(2).await;
+    assert_eq!((got(&site, "executed"), got(&site, "replayed")), (1, 1));
+}

@@ -120,7 +120,7 @@ fn may_pay_again(claim: &Claim, earlier: &Ended, record: &Record, env: &Env) -> 
 /// The stored response of an identical request that has overlapped with this one. `None` if there
 /// is none: a session replays nothing else.
 fn response_of_twin<'a>(record: &'a Record, claim: &Claim, env: &Env) -> Option<&'a Sealed> {
-    if !claim.waited {
+    if !claim.is_late() {
         return None;
     }
 
@@ -131,7 +131,9 @@ fn response_of_twin<'a>(record: &'a Record, claim: &Claim, env: &Env) -> Option<
     }
 
     let State::Completed { outcome, .. } = &record.state else { return None };
-    (!record.is_observed() && claim.is_request_of(&record.candidate)).then_some(outcome)
+    // A claim that an outage has held up has never found its twin running.
+    let overlaps = claim.waited || has_overlapped(claim, record.changed_at, env);
+    (overlaps && !record.is_observed() && claim.is_request_of(&record.candidate)).then_some(outcome)
 }
 
 /// Whether the request of `claim` had reached its gateway before another request ended at

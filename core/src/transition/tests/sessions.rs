@@ -82,6 +82,23 @@ fn a_double_click_gets_the_first_clicks_response_even_after_another_request() {
 }
 
 #[test]
+fn a_double_click_whose_claim_was_held_up_gets_the_other_clicks_response() {
+    for has_other_request in [false, true] {
+        for (age_us, is_replayed) in [(2 * SECOND, true), (SECOND / 2, false)] {
+            let mut store = after_first_request();
+            store.pass(SECOND);
+            if has_other_request {
+                let other = run(&mut store, &of(2, 2));
+                store.complete(&other);
+            }
+
+            let reply = store.claim(Claim { age_us, ..of(3, 1) });
+            assert_eq!(reply == Reply::NotClaimed(replay(1)), is_replayed, "{age_us}: {reply:?}");
+        }
+    }
+}
+
+#[test]
 fn a_login_session_stores_at_most_16_earlier_responses_and_1_mib_in_total() {
     for (bytes, kept) in [(1, 16), (512 * 1024, 2)] {
         let mut store = Store::new();
