@@ -20,8 +20,8 @@ const SLOW_PARTS: [(Statistic, &str, &str); 3] = [
     (
         Statistic::SlowService,
         "Your service is the slow part",
-        "Find out why it answers slowly. If that is normal, raise `limits.executions_max`, or \
-         `limits.client_percent` if most requests come from one client.",
+        "Find out why it answers slowly. If that is normal, slow down the client that sends too \
+         much, or raise `limits.executions_max` or `limits.client_percent`.",
     ),
 ];
 

@@ -10,8 +10,9 @@
 //! that is late has only a few of them under way: more would lengthen each turn of its
 //! event loop, and so delay all calls.
 //!
-//! A session's request (`one_at_a_time`) never waits in the queue. The server recognises a double
-//! click only if the second claim comes while the first request runs, so a wait could pay twice.
+//! A session's request (`one_at_a_time`) never waits in the queue. Servers up to 0.8.0 recognise
+//! a double click only if its claim comes while the first request runs, and no server keeps that
+//! request's response for long. So a wait could pay twice.
 
 pub(super) mod delay;
 pub(super) mod outage;
@@ -128,7 +129,9 @@ impl Engine {
 
         for request in overdue {
             self.log_queued(&request, now_us, out);
-            if is_outage && has_waited_in_vain(&request) {
+            // A request that has waited while the server answered others is late because of overload.
+            let came_in_outage = request.arrived_working_us >= self.health.answered_us();
+            if is_outage && came_in_outage && has_waited_in_vain(&request) {
                 self.give_up_without_claim(&request, out);
             } else {
                 self.admission.is_stalled |= has_waited_in_vain(&request);

@@ -100,3 +100,15 @@ fn operations_that_fail_within_replies_are_no_outage() {
     it.submit("on-another-shard");
     assert_eq!(it.call().keys(), ["on-another-shard"]);
 }
+
+#[test]
+fn a_request_that_overload_has_kept_waiting_until_an_outage_does_not_pass() {
+    let mut it = worker("pass");
+    let streams: Vec<_> = (0..6).map(|number| it.submit(&format!("k{number}"))).collect();
+    let first = it.call();
+    it.pass(100 * MS);
+    it.reply(&first, vec![refused(Verdict::Mismatch)]);
+
+    time_out_for(&mut it, 2 * PATIENCE);
+    assert_eq!(it.response(streams[5]).outcome, "gateway_overloaded");
+}
