@@ -143,6 +143,7 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
             "requests": requests,
             "succeeded": requests - 6,
             "failed": 2 + 2 + 2,
+            "unknown_without_4xx": 2,
             "prevented": 20 + 2 + 2 + 1,
             "allowed": 1,
             "blocked": 1,
