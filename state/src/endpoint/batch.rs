@@ -48,6 +48,8 @@ pub(super) struct Pending(Vec<Result<PendingOperation, WireError>>);
 
 struct PendingOperation {
     kind: OperationKind,
+    /// Whether this is a session's claim under `on_conflict: reject`.
+    rejects_overlap: bool,
     counted: CountedOperation,
     waiting: Waiting,
     /// Whether this server resolves unknown outcomes under the operation's rule by asking the
@@ -132,6 +134,7 @@ impl Batch {
                 Ok(operation) => {
                     pending.push(Ok(PendingOperation {
                         kind: OperationKind::of(&operation),
+                        rejects_overlap: rejects_overlap(&operation, waiting),
                         counted: CountedOperation::of(&operation),
                         waiting,
                         is_rule_asked: is_rule_asked(&operation, asked_rules),
@@ -162,6 +165,13 @@ fn is_rule_asked(operation: &Operation, asked_rules: &AskedRules) -> bool {
     let Event::Filter { event, .. } = &operation.event else { return false };
     let subject = event.subject();
     asked_rules.decides(&subject.namespace, &subject.rule)
+}
+
+fn rejects_overlap(operation: &Operation, waiting: Waiting) -> bool {
+    let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event else {
+        return false;
+    };
+    claim.subject.is_session && !claim.waited && waiting == Waiting::No
 }
 
 /// Decodes one operation, and whether its client waits at the gateway for the key's outcome.
@@ -257,6 +267,12 @@ impl PendingOperation {
         if !self.is_rule_asked {
             // Nobody will ask the service, so tell the client that its key waits for an operator.
             reply.hold_instead_of_asking();
+        }
+
+        // A session replays only to a request that has overlapped with its twin. This rule wants 409
+        // for that, so that a webhook with the same body is sent again, and not lost.
+        if self.rejects_overlap && matches!(reply, Reply::NotClaimed(Verdict::Completed(_))) {
+            reply = Reply::NotClaimed(Verdict::InProgress { age_us: 0, lease_left_us: 0 });
         }
 
         // Omit the stored response: a lease renewal has no use for it, and it may be too large for

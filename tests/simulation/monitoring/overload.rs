@@ -2,7 +2,7 @@
 //! overload.
 
 use latchkey_api::overview::status::Status;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Request, Site, configuration, rule};
 use crate::store_link::Condition;
@@ -105,10 +105,10 @@ async fn a_sessions_requests_name_an_outage_although_their_withdrawals_fill_the_
     assert_eq!(got(&site, "idempotency-state-unavailable"), 20);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_double_click_pays_once_if_one_click_reaches_the_server_only_after_the_other_has_ended() {
+/// Sends one request twice. The first one reaches the server only after the second has ended.
+async fn overtaken_twin(on_conflict: Value) -> Site {
     let mut site = Site::open().await;
-    let rule = json!({"paths": ["/checkout"], "one_at_a_time": "cookie:sessionid", "execute": {"direct": true}});
+    let rule = json!({"paths": ["/checkout"], "one_at_a_time": "cookie:sessionid", "execute": {"direct": true}, "on_conflict": on_conflict});
     site.start_gateway(configuration(&[rule])).await;
     let click = || Request::new("/checkout", "", "1001").with("cookie", "sessionid=1");
 
@@ -119,5 +119,17 @@ async fn a_double_click_pays_once_if_one_click_reaches_the_server_only_after_the
     site.gateways[0].envoy.now_us.update(|now_us| now_us + 1_000);
     site.send(0, click()).await;
     site.pass(2).await;
+    site
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_double_click_pays_once_if_one_click_reaches_the_server_only_after_the_other_has_ended() {
+    let site = overtaken_twin(json!({"wait": {"timeout_ms": 9_000}})).await;
     assert_eq!((got(&site, "executed"), got(&site, "replayed")), (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_twin_gets_409_if_its_rule_rejects_overlaps() {
+    let site = overtaken_twin(json!({"reject": {}})).await;
+    assert_eq!((got(&site, "executed"), got(&site, "idempotency-request-in-progress")), (1, 1));
 }
