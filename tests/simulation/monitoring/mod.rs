@@ -50,6 +50,8 @@ struct Site {
     loses_replies: bool,
     /// The status of each response, by gateway and stream.
     statuses: BTreeMap<(usize, u32), u16>,
+    /// How many calls have reached the service.
+    served: usize,
     /// The streams that have passed without a claim.
     passed: BTreeSet<(usize, u32)>,
     /// The client of each open stream, by gateway and stream.
@@ -125,6 +127,7 @@ impl Site {
             cut_off,
             stopped,
             loses_replies: false,
+            served: 0,
             passed: BTreeSet::new(),
             statuses,
             senders,
@@ -230,6 +233,7 @@ impl Site {
             String::from_utf8_lossy(header(&call.headers, name).unwrap_or_default()).into_owned()
         };
         if !call.is_to_server() {
+            self.served += 1;
             if let Some(response) = Self::serve(&text("x-answer")) {
                 self.gateways[at].upstream_answers(id, &response, 0);
             }

@@ -125,7 +125,8 @@ async fn overtaken_twin(on_conflict: Value) -> Site {
 #[tokio::test(start_paused = true)]
 async fn a_double_click_pays_once_if_one_click_reaches_the_server_only_after_the_other_has_ended() {
     let site = overtaken_twin(json!({"wait": {"timeout_ms": 9_000}})).await;
-    assert_eq!((got(&site, "executed"), got(&site, "replayed")), (1, 1));
+    assert_eq!(Vec::from_iter(site.statuses.values()), [&201, &201]);
+    assert_eq!(site.served, 1);
 }
 
 #[tokio::test(start_paused = true)]

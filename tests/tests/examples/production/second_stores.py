@@ -162,9 +162,9 @@ def real_decisions():
         site.stop_server()
 
         site.run(f"store backup backup.sqlite --store {REDIS}")
-        site.run("store restore --merge backup.sqlite", says="--keep-decisions")
+        assert "--keep-decisions" in site.run("store restore --merge backup.sqlite").stdout
         merged = json.loads(site.run("store restore --merge --keep-decisions backup.sqlite --json").stdout)
-        assert merged["decisions_left_out"] == [], merged
+        assert "decisions_left_out" not in merged, merged
 
         site.run("store acknowledge --reason merged")
         site.pay("x", paid="a")
