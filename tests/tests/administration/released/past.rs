@@ -15,7 +15,11 @@ use super::clock::Clock;
 use super::dumps::Dump;
 use crate::site::Site;
 
-/// A dump, and a clock that starts a minute after it was written.
+/// Since 0.6.0, the entries of `observed` last a minute. `written_s` is rounded down, so the clock
+/// starts a little later than that, and they have expired however fast the test is.
+const CLOCK_STARTS_AFTER_S: u64 = 62;
+
+/// A dump, and a clock that starts soon after it was written.
 pub(super) struct Past {
     pub(super) dump: Dump,
     pub(super) clock: Clock,
@@ -45,12 +49,13 @@ impl Past {
             // It reads the aliases (9), but does not write them.
             dump.about["collections"] = (0..=18).filter(|number| *number != 9).collect();
         }
-        // Since 0.6.0, the entries of `observed` last only a minute, so they have expired when the clock starts.
+        // These entries have expired when the clock starts.
         if !["0.3.0", "0.4.0", "0.5.0"].contains(&release) {
             let collections = dump.about["collections"].as_array_mut().unwrap();
             collections.retain(|number| *number != Collection::Observed as u8);
         }
-        let clock = Clock::at(dump.about["written_s"].as_u64().unwrap() + 60).unwrap();
+        let written_s = dump.about["written_s"].as_u64().unwrap();
+        let clock = Clock::at(written_s + CLOCK_STARTS_AFTER_S).unwrap();
         Self { dump, clock }
     }
 
