@@ -260,6 +260,7 @@ impl Engine {
                         cluster,
                         arrived_us: now_us,
                         arrived_working_us: self.delay.working_us(now_us),
+                        was_server_awaited: false,
                     };
                     self.submit(request, now_us, &mut out);
                 }

@@ -78,7 +78,7 @@ impl Engine {
         } else if request.is_session() && self.is_outage(now_us) {
             self.give_up_without_claim(&request, out);
         } else if !request.is_session() && self.may_queue(client, now_us) {
-            self.queue.push(request);
+            self.queue.push(NewRequest { was_server_awaited: self.awaits_server(), ..request });
         } else {
             if self.admission.refused_clients.len() < REFUSED_CLIENTS_MAX {
                 Rc::make_mut(&mut self.admission.refused_clients).insert(client.to_owned());
@@ -129,15 +129,26 @@ impl Engine {
 
         for request in overdue {
             self.log_queued(&request, now_us, out);
-            // A request that has waited while the server answered others is late because of overload.
-            let came_in_outage = request.arrived_working_us >= self.health.answered_us();
-            if is_outage && came_in_outage && has_waited_in_vain(&request) {
+            if is_outage && self.came_in_outage(&request) && has_waited_in_vain(&request) {
                 self.give_up_without_claim(&request, out);
             } else {
                 self.admission.is_stalled |= has_waited_in_vain(&request);
                 self.refuse(&request, out);
             }
         }
+    }
+
+    /// Whether the server has owed an answer ever since `request` came. Otherwise overload has kept
+    /// it from a claim that might have succeeded.
+    const fn came_in_outage(&self, request: &NewRequest) -> bool {
+        request.was_server_awaited && request.arrived_working_us >= self.health.answered_us()
+    }
+
+    /// Whether an operation is about to leave or has no reply yet, or the latest call has failed.
+    fn awaits_server(&self) -> bool {
+        self.health.is_in_doubt()
+            || !self.lanes.usual.is_empty()
+            || self.batches.values().any(|batch| !batch.executions.is_empty())
     }
 
     /// Refuses queued requests while the responses of admitted ones need their memory, and forgets

@@ -21,6 +21,9 @@ pub(in crate::engine) struct NewRequest {
     pub(in crate::engine) arrived_us: u64,
     /// The arrival on [`super::delay::Delay::working_us`]'s clock.
     pub(in crate::engine) arrived_working_us: u64,
+    /// Whether the worker was waiting for the server when this request entered the queue. If not,
+    /// other requests had taken its place, and no outage.
+    pub(in crate::engine) was_server_awaited: bool,
 }
 
 #[derive(Debug, Default)]

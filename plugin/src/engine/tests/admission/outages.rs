@@ -2,7 +2,9 @@
 
 use latchkey_core::operation::{FilterEvent, Verdict};
 
-use crate::engine::tests::fixture::{Fixture, LEASE, MS, PATIENCE, StateCall, TIMEOUT, event};
+use crate::engine::tests::fixture::{
+    Fixture, LEASE, MS, PATIENCE, StateCall, TIMEOUT, answered, event,
+};
 use crate::engine::tests::replies::*;
 use crate::metric::Metric;
 
@@ -111,4 +113,17 @@ fn a_request_that_overload_has_kept_waiting_until_an_outage_does_not_pass() {
 
     time_out_for(&mut it, 2 * PATIENCE);
     assert_eq!(it.response(streams[5]).outcome, "gateway_overloaded");
+}
+
+#[test]
+fn a_request_that_a_slow_service_has_kept_waiting_until_an_outage_does_not_pass() {
+    let mut it = worker("pass");
+    let running: Vec<_> = (0..4).map(|number| it.running(&format!("k{number}"))).collect();
+    let before = it.submit("before");
+
+    it.upstream(running[0].execution, answered(201, b"paid"));
+    let during = it.submit("during");
+    time_out_for(&mut it, 2 * PATIENCE);
+    assert_eq!(it.response(before).outcome, "gateway_overloaded");
+    assert_eq!(it.passes, [during]);
 }
