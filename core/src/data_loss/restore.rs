@@ -9,14 +9,27 @@ use crate::record::key_standing::Standing;
 use crate::record::{CompletedBy, Past, Record, State};
 use crate::transition::order::rearrange;
 
-/// Whether a key or an order ran again after the store lost its record, and both the execution in
-/// the `backup` and the new one may have had an effect.
+/// Whether a key or an order ran again after the store lost its record or its result, and both the
+/// execution in the `backup` and the new one may have had an effect.
 #[must_use]
 pub fn ran_twice(backup: &Record, present: &Record) -> bool {
     let is_lost = |old: &&Record| !present.tries().any(|tried| is_same_try(old, tried));
     let is_new = |tried: &&Record| !backup.tries().any(|old| is_same_try(old, tried));
-    !backup.tries().filter(is_lost).all(did_nothing)
-        && !present.tries().filter(is_new).all(did_nothing)
+    let has_lost_try = !backup.tries().filter(is_lost).all(did_nothing);
+    let has_new_try = !present.tries().filter(is_new).all(did_nothing);
+
+    let is_repeated = |old: &Record| present.tries().any(|tried| ran_after_receipt(old, tried));
+    (has_lost_try && has_new_try) || backup.tries().any(is_repeated)
+}
+
+/// Whether the store has lost the service's response in the `backup`, and let another attempt of
+/// that key run.
+fn ran_after_receipt(backup: &Record, present: &Record) -> bool {
+    let State::Completed { outcome, by: CompletedBy::Execution(_) } = backup.own_state() else {
+        return false;
+    };
+    let is_later_attempt = is_same_try(backup, present) && present.fence > backup.fence;
+    outcome.may_be_receipt() && is_later_attempt && !did_nothing(present)
 }
 
 /// The record that a restore writes instead of `present`, or `None` to keep `present`. For an
@@ -64,7 +77,7 @@ pub(super) fn is_same_try(backup: &Record, present: &Record) -> bool {
 }
 
 /// Whether the backup's record of one payment attempt for an order should replace the store's. A
-/// success is undone only if the service has said that the payment has failed after all.
+/// possible receipt is undone only if the service has said that the payment has failed after all.
 fn knows_more(backup: &Record, present: &Record) -> bool {
     // A try is *reopened* if the service has said that its payment has failed after all. That
     // outranks the other record, unless the store has a later attempt than a reopened backup.
@@ -75,14 +88,18 @@ fn knows_more(backup: &Record, present: &Record) -> bool {
     let is_later_decision = present.frees_order()
         && present.changed_at > backup.changed_at
         && !overlooks_attempt(present, backup);
-    (backup.has_stored_success() || !is_later_decision) && replaces(backup, present)
+    (backup.may_have_stored_receipt() || !is_later_decision) && replaces(backup, present)
 }
 
 /// Whether a backup's record of a key replaces the `present` one in the store. A record that
-/// already has a result is only replaced by a success, or by an attempt that it has overlooked.
+/// already has a result is only replaced by a possible receipt, or by an attempt that it has
+/// overlooked.
 #[must_use]
 pub fn replaces(backup: &Record, present: &Record) -> bool {
-    if backup.has_stored_success() && Standing::of(present) == Standing::Declined {
+    // As with a late answer, a possible receipt counts whichever attempt has got it.
+    let lacks_result = present.unresolved() && is_same_try(backup, present);
+    let is_declined = Standing::of(present) == Standing::Declined;
+    if backup.may_have_stored_receipt() && (lacks_result || is_declined) {
         return true;
     }
     if overlooks_attempt(present, backup) {

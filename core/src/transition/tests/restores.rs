@@ -1,7 +1,7 @@
 //! Joining two copies of a key that have gone different ways.
 
 use super::fixture::{HOLD, REEXECUTE, SECOND, Store, claim, failure, granted, order_claim};
-use crate::data_loss::{Keys, joined, only_adds_decision};
+use crate::data_loss::{Keys, joined, only_adds_decision, ran_twice};
 use crate::operation::{Claim, Fail, FailKind, FilterEvent, Reply};
 
 fn attempt(store: &mut Store, claim: &Claim, succeeds: bool) {
@@ -136,6 +136,37 @@ fn a_redirect_that_may_be_a_receipt_is_merged_like_a_success() {
     attempt(&mut live, &claim(2, REEXECUTE), false);
     let restored = joined(live.the_record(), copy.the_record());
     assert!(restored.is_none_or(|record| !record.unresolved()));
+}
+
+#[test]
+fn a_possible_receipt_outranks_whatever_a_store_has_done_without_it() {
+    let of_key = [1, 2, 3].map(|number| claim(number, HOLD));
+    let of_order = [1, 2, 3].map(|number| order_claim(number, "key", 1, HOLD));
+    for [first, second, retry] in [of_key, of_order] {
+        for status in [201, 302] {
+            let mut live = Store::new();
+            let ticket = first.ticket(granted(live.claim(first.clone())));
+            let mut backup = live.clone();
+            backup.answer(&ticket, status);
+            let backup = backup.the_record();
+
+            live.pass(SECOND);
+            let failure = failure(&ticket, FailKind::Ambiguous);
+            live.filter(FilterEvent::Fail(Fail { subject: ticket.subject, ..failure }));
+            let mut failed = live.clone();
+            failed.resolve_as_failed();
+            live.release(true);
+            let released = live.clone();
+            attempt(&mut live, &second, false);
+
+            for (mut store, has_run_again) in [(failed, false), (released, false), (live, true)] {
+                assert_eq!(ran_twice(backup, store.the_record()), has_run_again);
+                store.record = joined(backup, store.the_record());
+                assert_eq!(store.the_record().own_state(), backup.own_state());
+                assert!(matches!(store.claim(retry.clone()), Reply::NotClaimed(_)));
+            }
+        }
+    }
 }
 
 #[test]

@@ -72,7 +72,7 @@ pub enum StoreCommand {
         /// Also accept a backup of another store
         #[arg(long)]
         merge: bool,
-        /// With --merge: also take the backup's releases and results for keys that this store protects
+        /// With --merge: also take the releases and results that operators have entered in the backup
         #[arg(long, requires = "merge")]
         keep_decisions: bool,
         /// The store.

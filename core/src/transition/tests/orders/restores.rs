@@ -62,10 +62,14 @@ fn restoring_a_backup_keeps_the_later_of_two_versions_of_an_orders_key() {
 }
 
 #[test]
-fn a_restore_replaces_a_keys_result_only_with_a_success() {
-    for (old, new, is_replaced) in
-        [(201, 402, true), (201, 201, false), (402, 201, false), (402, 422, false)]
-    {
+fn a_restore_replaces_a_keys_result_only_with_a_possible_receipt() {
+    for (old, new, is_replaced) in [
+        (201, 402, true),
+        (302, 402, true),
+        (201, 201, false),
+        (402, 201, false),
+        (402, 422, false),
+    ] {
         let (mut store, first) = live(HOLD);
         store.answer(&first, old);
         let backup = store.record.take().unwrap();
