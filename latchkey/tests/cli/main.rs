@@ -97,20 +97,28 @@ fn a_key_is_shown_by_any_of_its_names() {
 }
 
 #[test]
-fn a_preview_prints_no_command_while_a_request_of_its_period_can_still_get_stuck() {
+fn a_previews_command_changes_nothing_once_its_filters_select_another_key() {
     let world = World::start();
     world.hold("first");
     let slow = world.claim("slow");
     world.hold("last");
-    world.claim("later");
 
     let preview = || world.run(&["keys", "release", "--status", "500", "--dry-run"]).ok().err;
-    let while_running = preview();
-    assert!(while_running.contains("1 other key without a result"), "{while_running}");
-    assert!(!while_running.contains("latchkey keys release"), "{while_running}");
+    let run_printed = |preview: &str| {
+        let printed = preview.lines().find_map(|line| line.strip_prefix("  latchkey ")).unwrap();
+        let mut command: Vec<_> = printed.split(' ').collect();
+        command.extend(["--reason", "bad deploy", "--yes"]);
+        world.run(&command)
+    };
+    let of_two = preview();
+    world.end_unknown(&slow, 500);
+    let refused = run_printed(&of_two);
+    assert!(refused.err.contains("have changed since the preview"), "{}", refused.err);
 
-    world.finish("slow", slow, 201);
-    assert!(preview().contains("latchkey keys release --status 500 --since"));
+    let of_three = preview();
+    world.hold("later");
+    let released = run_printed(&of_three).ok().out;
+    assert_eq!(released.matches("released").count(), 3, "{released}");
 }
 
 #[test]

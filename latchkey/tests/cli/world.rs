@@ -122,7 +122,7 @@ impl World {
         self.end_unknown(&claim.ticket(claimed), 500);
     }
 
-    fn end_unknown(&self, ticket: &Ticket, status: u16) {
+    pub(crate) fn end_unknown(&self, ticket: &Ticket, status: u16) {
         let fail = Fail {
             execution: ticket.execution,
             fence: Some(ticket.fence),

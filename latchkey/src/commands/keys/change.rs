@@ -23,7 +23,7 @@ use latchkey_api::text::many;
 use super::deprecated::Results;
 use super::find::{Selection, Which};
 use super::key_table::table;
-use super::{details, find, groups};
+use super::{details, dry_run, find, groups};
 use crate::commands::shared::arguments::{ChangeArguments, named};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
@@ -58,11 +58,14 @@ pub(super) struct Wanted {
     pub(super) status: Option<u16>,
     pub(super) response: Option<SuppliedResponse>,
     pub(super) despite: Vec<DoubtKind>,
+    /// The digest that `--dry-run` has printed, if only that selection may change.
+    pub(super) previewed: Option<String>,
 }
 
 impl Wanted {
     pub(super) fn new(action: KeyAction, force: bool, overrides: &Overrides) -> Self {
-        Self { action, force, status: None, response: None, despite: overrides.despite.clone() }
+        let despite = overrides.despite.clone();
+        Self { action, force, status: None, response: None, despite, previewed: None }
     }
 
     /// Fails before a person is asked, if the server would refuse all `keys`. Scripts get the server's own result.
@@ -163,6 +166,9 @@ pub(super) fn change_keys(
     let Selection { keys, now_us, .. } = select(&client, which, wanted.action)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
+    }
+    if let Some(previewed) = &wanted.previewed {
+        dry_run::ensure_previewed(&keys, previewed)?;
     }
     // A filter that matches one key today is still a selection.
     let is_selection = keys.len() > 1 || which.keys.is_empty();

@@ -26,6 +26,10 @@ pub struct ReleaseArguments {
     #[arg(long)]
     pub dry_run: bool,
 
+    /// Change nothing unless the keys are those for which --dry-run has printed this digest
+    #[arg(long, value_name = "DIGEST", conflicts_with = "dry_run")]
+    pub previewed: Option<String>,
+
     /// Release even if a request is running: the service may process both
     #[arg(long)]
     pub force: bool,
@@ -42,7 +46,10 @@ pub struct ReleaseArguments {
 pub(super) fn run(arguments: &ReleaseArguments) -> Result<(), Failure> {
     let filters = arguments.which.filters.with_status(&arguments.status);
     let which = Which { filters, ..arguments.which.clone() };
-    let wanted = Wanted::new(KeyAction::Release, arguments.force, &arguments.overrides);
+    let wanted = Wanted {
+        previewed: arguments.previewed.clone(),
+        ..Wanted::new(KeyAction::Release, arguments.force, &arguments.overrides)
+    };
 
     if arguments.dry_run {
         return dry_run(&which, &arguments.change, &wanted);
