@@ -43,7 +43,7 @@ pub struct Outage {
     /// Its keys that need a decision.
     pub stuck: u64,
     /// With `keys_until_us`, the period in which the last attempts of these keys began. `/keys` takes it as
-    /// `from_us` and `until_us`. None without such keys.
+    /// `from_us` and `until_us`. It begins after each older stuck key, and is None if no key is left.
     #[serde(default)]
     pub keys_from_us: Option<u64>,
     /// The end of that period, in µs since the Unix epoch.

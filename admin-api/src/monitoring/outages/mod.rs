@@ -106,12 +106,17 @@ pub(super) async fn describe(
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
 
-        let attempts_us = own_attempts_us(&outage, &keys, open.within(scope));
+        let after_us = latest_older_attempt_us(&outage, open.within(scope));
+        let own_attempts_us =
+            keys.iter().filter(|key| is_own(key, &outage)).map(|key| key.attempt_at_us);
+        let (attempts_us, left_out): (Vec<_>, Vec<_>) =
+            own_attempts_us.partition(|&at_us| at_us > after_us);
         outage.keys_from_us = attempts_us.iter().min().copied();
         outage.keys_until_us = attempts_us.iter().max().copied();
 
         outage.clients = clients;
         outage.summary = summary::sentences(&outage, now.map_or(0, |sums| sums.re_executions));
+        outage.summary.extend(summary::left_out(left_out.len() as u64));
         outages.push(outage);
     }
     Ok(OutageList { outages, total })
@@ -128,24 +133,19 @@ fn has_met(key: &KeySummary, outage: &Outage) -> bool {
         && counted_by_s >= outage.from_s
 }
 
-/// When the last attempts of the outage's own keys began. `keys` have met it, and `open` are all
-/// open keys.
-///
-/// The period of these attempts selects keys for a release. So it reaches back for a slow attempt
-/// only as far as no other key of the rule began in between.
-fn own_attempts_us<'a>(
-    outage: &Outage,
-    keys: &[&KeySummary],
-    open: impl Iterator<Item = &'a KeySummary>,
-) -> Vec<u64> {
-    let is_own = |key: &KeySummary| has_met(key, outage) && has_failed_during(key, outage);
-    let older_stuck_keys = open.filter(|key| {
-        key.stuck && key.rule == outage.rule && began_before(key, outage) && !is_own(key)
-    });
-    let latest_other_us = older_stuck_keys.map(|key| key.attempt_at_us).max().unwrap_or(0);
+fn is_own(key: &KeySummary, outage: &Outage) -> bool {
+    has_met(key, outage) && has_failed_during(key, outage)
+}
 
-    let attempts_us = keys.iter().filter(|key| is_own(key)).map(|key| key.attempt_at_us);
-    attempts_us.filter(|&at_us| at_us > latest_other_us).collect()
+/// When the latest attempt began among the rule's stuck keys that are older than `outage`, or 0.
+///
+/// The period of an outage's keys selects them for a release. So it reaches back for a slow attempt
+/// only as far as this time.
+fn latest_older_attempt_us<'a>(outage: &Outage, open: impl Iterator<Item = &'a KeySummary>) -> u64 {
+    let older_stuck_keys = open.filter(|key| {
+        key.stuck && key.rule == outage.rule && began_before(key, outage) && !is_own(key, outage)
+    });
+    older_stuck_keys.map(|key| key.attempt_at_us).max().unwrap_or(0)
 }
 
 fn began_before(key: &KeySummary, outage: &Outage) -> bool {

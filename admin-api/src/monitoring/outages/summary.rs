@@ -73,3 +73,13 @@ fn stuck(Outage { stuck, .. }: &Outage) -> Option<String> {
     let need = if *stuck == 1 { "needs" } else { "need" };
     (*stuck > 0).then(|| format!("{} {need} a decision.", many(*stuck, "key")))
 }
+
+/// Says that the period of an outage's keys lacks this many `keys`.
+pub(super) fn left_out(keys: u64) -> Option<String> {
+    (keys > 0).then(|| {
+        format!(
+            "{} began before a stuck key of another incident. Look under Keys.",
+            many(keys, "slow request")
+        )
+    })
+}

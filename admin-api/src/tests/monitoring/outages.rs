@@ -172,6 +172,8 @@ async fn an_outage_leads_to_slow_attempts_that_wait_for_a_retry_but_not_past_an_
     let query = outages(&world).await.outages[0].keys_query().unwrap();
     let period = format!("from_us={}&until_us={}", query.from_us.unwrap(), query.until_us.unwrap());
     assert_eq!(world.get(&format!("/keys?{period}")).await["total"], 12);
+    let summary = outages(&world).await.outages[0].summary.join(" ");
+    assert!(summary.contains("1 slow request began before a stuck key"), "{summary}");
 }
 
 #[tokio::test]
