@@ -2,6 +2,7 @@
 
 use super::final_kind::FinalKind;
 use super::redirect::{LocationDigest, Redirect};
+use crate::time::StoreTime;
 
 /// An HTTP response, as it was stored and will be replayed.
 #[derive(Clone, PartialEq, Eq)]
@@ -107,6 +108,9 @@ pub struct Sealed {
     /// If only the host in `Location` kept a condition of `outcomes` from fitting: that condition
     /// with the host, as JSON. Older servers drop this field.
     pub missing_condition: Option<Box<str>>,
+    /// In a session: the time by which the client gets this response, even if an outage keeps it
+    /// from being stored. Older gateways send none, and older servers drop this field.
+    pub answered_by: Option<StoreTime>,
 }
 
 impl Sealed {

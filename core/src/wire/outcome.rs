@@ -7,6 +7,7 @@ use super::final_kind::{decode_kind, encode_kind};
 use super::{WireError, state_v1 as wire};
 use crate::http::syntax::is_valid;
 use crate::record::{FinalKind, LocationDigest, Outcome, Redirect, Response, Sealed};
+use crate::time::StoreTime;
 
 pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
     let Sealed {
@@ -22,6 +23,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         yields_to_other_key,
         only_for,
         missing_condition,
+        answered_by,
     } = sealed;
 
     let redirect =
@@ -43,6 +45,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         yields_to_other_key,
         missing_condition: missing_condition.map(Into::into),
         only_for: only_for.map(|digest| digest.to_vec()).unwrap_or_default(),
+        answered_by_us: answered_by.unwrap_or_default().0,
     }
 }
 
@@ -60,6 +63,7 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
         missing_condition: long_text(sealed.missing_condition, "missing_condition")?,
         yields_to_other_key: sealed.yields_to_other_key,
         only_for: optional_fixed(&sealed.only_for, "only_for")?.map(Box::new),
+        answered_by: (sealed.answered_by_us > 0).then_some(StoreTime(sealed.answered_by_us)),
     })
 }
 

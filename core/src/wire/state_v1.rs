@@ -676,6 +676,9 @@ pub struct Sealed {
     /// If only the host in `Location` kept a condition from fitting: that condition with the host, as JSON.
     #[prost(string, optional, tag = "13")]
     pub missing_condition: ::core::option::Option<::prost::alloc::string::String>,
+    /// In a session: the store's time by which the client gets this response, stored or not. 0 if that is unknown.
+    #[prost(uint64, tag = "14")]
+    pub answered_by_us: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {

@@ -95,6 +95,9 @@ impl Engine {
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
         execution.lost_before_us = self.delay.lost_us();
+        if execution.claim.subject.is_session {
+            execution.response.answered_by = self.clock.at(answer_by_us).map(StoreTime);
+        }
         execution.note_digests(&result, arrival, &self.secrets);
         execution.begin_reporting(rule, result, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);

@@ -8,6 +8,7 @@ use latchkey_core::fingerprint::Secret;
 use latchkey_core::record::session::CookieDigest;
 use latchkey_core::record::{FinalKind, Redirect, Sealed, Terms};
 use latchkey_core::request::recipient::Recipient;
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::stored_error::is_error_or_redirect;
 
 /// What the server has to know about a final response, which it cannot decrypt.
@@ -24,6 +25,8 @@ pub(crate) struct ResponseFacts {
     pub(crate) missing_condition: Option<Box<str>>,
     /// In a session: the cookies that the response sets or deletes.
     pub(crate) set_cookies: Vec<CookieDigest>,
+    /// See [`Sealed::answered_by`].
+    pub(crate) answered_by: Option<StoreTime>,
 }
 
 impl ResponseFacts {
@@ -55,6 +58,7 @@ impl ResponseFacts {
         Sealed {
             kind: self.kind,
             only_for,
+            answered_by: self.answered_by,
             redirect: self.redirect.clone(),
             missing_condition: self.missing_condition.clone(),
             shows_no_work: is_error_or_redirect(sealed.status) && !self.has_sign_of_work,

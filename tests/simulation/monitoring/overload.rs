@@ -134,3 +134,27 @@ async fn a_late_twin_gets_409_if_its_rule_rejects_overlaps() {
     let site = overtaken_twin(json!({"reject": {}})).await;
     assert_eq!((got(&site, "executed"), got(&site, "idempotency-request-in-progress")), (1, 1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_purchase_that_follows_an_unstored_receipt_does_not_get_that_receipt() {
+    let mut site = Site::open().await;
+    let rule = json!({"paths": ["/checkout"], "one_at_a_time": "cookie:sessionid", "execute": {"direct": true}});
+    site.start_gateway(configuration(&[rule])).await;
+    let purchase = || {
+        let request = Request::new("/checkout", "", "1001").with("cookie", "sessionid=1");
+        request.with("x-answer", "never")
+    };
+
+    site.send(0, purchase()).await;
+    let calls = site.gateways[0].envoy.calls.borrow().clone();
+    let (id, _) = calls.iter().find(|(_, call)| !call.is_to_server()).unwrap();
+    site.is_cut_off = true;
+    site.gateways[0].upstream_answers(*id, &Site::serve("").unwrap(), 0);
+    site.pass(3).await;
+    assert_eq!(got(&site, "executed"), 1);
+
+    site.is_cut_off = false;
+    site.send(0, purchase()).await;
+    site.pass(10).await;
+    assert_eq!((got(&site, "idempotency-may-have-paid"), site.served), (1, 1), "{:?}", site.got);
+}

@@ -12,6 +12,7 @@
 
 use super::{earlier, is_running};
 use crate::operation::{Claim, Reply, Verdict};
+use crate::record::attempts::Fate;
 use crate::record::session::{Answered, Ended};
 use crate::record::{Fence, Record, Sealed, State, Trail};
 use crate::time::{SECOND_US, StoreTime};
@@ -76,6 +77,9 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
         return Some(Verdict::Spent);
     }
     if let Some(outcome) = response_of_twin(record, claim, env) {
+        if may_be_next_purchase(claim, outcome, env) {
+            return Some(Verdict::MayHavePaid);
+        }
         return Some(Verdict::Completed(outcome.clone()));
     }
 
@@ -136,9 +140,16 @@ fn response_of_twin<'a>(record: &'a Record, claim: &Claim, env: &Env) -> Option<
     (overlaps && !record.is_observed() && claim.is_request_of(&record.candidate)).then_some(outcome)
 }
 
-/// Whether the request of `claim` had reached its gateway before another request ended at
-/// `ended_at`. `age_us` omits the claim's network latency, so this can miss an overlap, but never
-/// invents one.
+/// Whether the request of `claim` came after its twin's client had got `outcome`, which an outage
+/// had kept from being stored. A replay would then lose a purchase in silence. It must not run
+/// either, because a claim that was held up looks younger than it is.
+fn may_be_next_purchase(claim: &Claim, outcome: &Sealed, env: &Env) -> bool {
+    let came_later = outcome.answered_by.is_some_and(|at| !has_overlapped(claim, at, env));
+    came_later && Fate::of_result(outcome.kind).may_have_acted()
+}
+
+/// Whether the request of `claim` had reached its gateway before `ended_at`. `age_us` omits the
+/// claim's network latency, so this can miss an overlap.
 fn has_overlapped(claim: &Claim, ended_at: StoreTime, env: &Env) -> bool {
     env.now.since(ended_at) < claim.age_us
 }

@@ -8,9 +8,9 @@ use crate::http::classify::Meaning;
 use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Verdict,
 };
-use crate::record::Sealed;
 use crate::record::counter::Counter;
 use crate::record::session::{CookieDigest, SessionRequest};
+use crate::record::{FinalKind, Sealed};
 use crate::time::StoreTime;
 use crate::transition::{apply, session, standing_after};
 
@@ -95,6 +95,22 @@ fn a_double_click_whose_claim_was_held_up_gets_the_other_clicks_response() {
             let reply = store.claim(Claim { age_us, ..of(3, 1) });
             assert_eq!(reply == Reply::NotClaimed(replay(1)), is_replayed, "{age_us}: {reply:?}");
         }
+    }
+}
+
+#[test]
+fn a_request_that_came_after_its_twins_unstored_receipt_neither_gets_it_nor_runs() {
+    for (status, age_s, is_replayed) in [(201, 1, false), (201, 3, true), (402, 1, true)] {
+        let mut store = Store::new();
+        let first = run(&mut store, &of(1, 1));
+        let kind = FinalKind::of(status, None);
+        let outcome = Sealed { status, kind, answered_by: Some(store.env.now), ..outcome(1) };
+        store.pass(2 * SECOND);
+        store.filter(FilterEvent::Complete { ticket: first, outcome: outcome.clone() });
+
+        let replay = Reply::NotClaimed(Verdict::Completed(outcome));
+        let reply = store.claim(waiting(of(2, 1), age_s * SECOND));
+        assert_eq!(reply, if is_replayed { replay } else { REFUSED }, "{status}, {age_s} s");
     }
 }
 

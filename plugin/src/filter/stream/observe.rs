@@ -410,6 +410,7 @@ impl Exchange<'_> {
                 .statuses
                 .missing_condition(&self.response, self.call.headers()),
             set_cookies: Vec::new(),
+            answered_by: None,
         };
         Some(facts.attach(sealed, &claim.terms, request.recipient.as_ref(), secret))
     }
