@@ -28,8 +28,14 @@ fn ran_after_receipt(backup: &Record, present: &Record) -> bool {
     let State::Completed { outcome, by: CompletedBy::Execution(_) } = backup.own_state() else {
         return false;
     };
-    let is_later_attempt = is_same_try(backup, present) && present.fence > backup.fence;
-    outcome.may_be_receipt() && is_later_attempt && !did_nothing(present)
+    let is_retry = follows(present, backup) && !present.subject.is_session;
+    outcome.may_be_receipt() && is_retry && !did_nothing(present)
+}
+
+/// Whether `later` has gone on from `earlier` to a further attempt. In a login session, that is
+/// the customer's next request, and no retry.
+fn follows(later: &Record, earlier: &Record) -> bool {
+    is_same_try(earlier, later) && later.fence > earlier.fence
 }
 
 /// The record that a restore writes instead of `present`, or `None` to keep `present`. For an
@@ -96,6 +102,10 @@ fn knows_more(backup: &Record, present: &Record) -> bool {
 /// overlooked.
 #[must_use]
 pub fn replaces(backup: &Record, present: &Record) -> bool {
+    if present.subject.is_session && follows(present, backup) {
+        return false;
+    }
+
     // As with a late answer, a possible receipt counts whichever attempt has got it.
     let lacks_result = present.unresolved() && is_same_try(backup, present);
     let is_declined = Standing::of(present) == Standing::Declined;

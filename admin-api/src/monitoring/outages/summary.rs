@@ -78,7 +78,8 @@ fn stuck(Outage { stuck, .. }: &Outage) -> Option<String> {
 pub(super) fn left_out(keys: u64) -> Option<String> {
     (keys > 0).then(|| {
         format!(
-            "{} began before a stuck key of another incident. Look under Keys.",
+            "The link to its keys leaves out {}, which began before a stuck key of another \
+             incident. Look under Keys.",
             many(keys, "slow request")
         )
     })

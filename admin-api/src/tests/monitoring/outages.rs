@@ -173,7 +173,7 @@ async fn an_outage_leads_to_slow_attempts_that_wait_for_a_retry_but_not_past_an_
     let period = format!("from_us={}&until_us={}", query.from_us.unwrap(), query.until_us.unwrap());
     assert_eq!(world.get(&format!("/keys?{period}")).await["total"], 12);
     let summary = outages(&world).await.outages[0].summary.join(" ");
-    assert!(summary.contains("1 slow request began before a stuck key"), "{summary}");
+    assert!(summary.contains("leaves out 1 slow request"), "{summary}");
 }
 
 #[tokio::test]

@@ -141,8 +141,8 @@ fn response_of_twin<'a>(record: &'a Record, claim: &Claim, env: &Env) -> Option<
 }
 
 /// Whether the request of `claim` came after its twin's client had got `outcome`, which an outage
-/// had kept from being stored. A replay would then lose a purchase in silence. It must not run
-/// either, because a claim that was held up looks younger than it is.
+/// had kept from being stored. A replay would then lose a purchase in silence. The request must
+/// not run either, because a claim that was held up looks younger than it is.
 fn may_be_next_purchase(claim: &Claim, outcome: &Sealed, env: &Env) -> bool {
     let came_later = outcome.answered_by.is_some_and(|at| !has_overlapped(claim, at, env));
     came_later && Fate::of_result(outcome.kind).may_have_acted()

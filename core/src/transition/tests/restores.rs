@@ -1,6 +1,8 @@
 //! Joining two copies of a key that have gone different ways.
 
-use super::fixture::{HOLD, REEXECUTE, SECOND, Store, claim, failure, granted, order_claim};
+use super::fixture::{
+    HOLD, REEXECUTE, SECOND, Store, claim, failure, granted, order_claim, session_claim,
+};
 use crate::data_loss::{Keys, joined, only_adds_decision, ran_twice};
 use crate::operation::{Claim, Fail, FailKind, FilterEvent, Reply};
 
@@ -166,6 +168,28 @@ fn a_possible_receipt_outranks_whatever_a_store_has_done_without_it() {
                 assert!(matches!(store.claim(retry.clone()), Reply::NotClaimed(_)));
             }
         }
+    }
+}
+
+#[test]
+fn a_sessions_next_purchase_is_neither_replaced_by_the_last_receipt_nor_its_duplicate() {
+    let [first, second] = [1, 2].map(|number| session_claim(number, number, <_>::default()));
+    let mut live = Store::new();
+    attempt(&mut live, &first, true);
+    let backup = live.the_record().clone();
+
+    live.pass(SECOND);
+    let mut stores = [(); 4].map(|()| live.clone());
+    let [running, locked, paid, declined] = &mut stores;
+    granted(running.claim(second.clone()));
+    attempt(locked, &second, false);
+    attempt(paid, &second, true);
+    let ticket = second.ticket(granted(declined.claim(second.clone())));
+    declined.answer(&ticket, 402);
+
+    for store in stores {
+        assert_eq!(joined(&backup, store.the_record()), None);
+        assert!(!ran_twice(&backup, store.the_record()));
     }
 }
 
