@@ -16,9 +16,9 @@ use crate::engine::{Call, CallResult, Command, Engine};
 use crate::request::header_bytes;
 
 /// The pause before each repeat, in µs. A repeat that follows at once gets the next host of a round
-/// robin, before other requests take that turn. The one pause gives a restarting service time to
-/// listen again.
-const PAUSES_US: [u64; 4] = [0, 0, 100_000, 0];
+/// robin, before other requests take that turn. The pauses give a restarting service time to
+/// listen again, and together outlast a restart of one second.
+const PAUSES_US: [u64; 4] = [0, 0, 100_000, 1_100_000];
 
 /// The requests that the engine can still repeat, by execution. No limit on other requests counts
 /// their memory.

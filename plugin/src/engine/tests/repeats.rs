@@ -61,16 +61,20 @@ fn a_repeat_is_the_same_attempt_with_the_rest_of_its_time() {
 }
 
 #[test]
-fn after_four_repeats_with_one_pause_the_key_is_free() {
+fn after_four_repeats_that_outlast_a_restart_of_one_second_the_key_is_free() {
     let mut fixture = Fixture::greeted();
     let running = paused(&mut fixture);
     fixture.pass(PAUSE - 1);
     assert!(fixture.is_quiet());
     fixture.pass(1);
-    for _ in 0..2 {
-        fixture.sent();
-        refuse(&mut fixture, &running);
-    }
+    fixture.sent();
+    refuse(&mut fixture, &running);
+
+    fixture.pass(1_000 * MS);
+    assert!(fixture.nothing_sent());
+    fixture.pass(PAUSE);
+    fixture.sent();
+    refuse(&mut fixture, &running);
     assert_key_is_free(&mut fixture, &running);
 }
 
