@@ -145,6 +145,13 @@ impl Findings {
         }
     }
 
+    /// Adds a `sentence` to each advice that mentions `word`.
+    pub(crate) fn extend_advice(&mut self, word: &str, sentence: &str) {
+        for finding in self.all.iter_mut().filter(|finding| finding.instead.contains(word)) {
+            finding.instead = format!("{}. {sentence}", finding.instead);
+        }
+    }
+
     /// Puts errors first.
     pub(crate) fn sort(&mut self) {
         self.all.sort_by_key(Finding::severity);

@@ -369,6 +369,10 @@ lints! {
          such calls run again."
         => "Add the gRPC paths of the guarded methods to the rule, such as `/pay.Pay/Charge`. \
             Latchkey then rejects gRPC calls of these methods.";
+    JsonUnguarded = ("json-unguarded", Warning):
+        "Latchkey sees a request before the transcoder gives it the path of a gRPC method. The \
+         rules have only such paths, so retries of JSON requests run again."
+        => "Add the paths that JSON clients call to the rule, such as `/v1/payments`.";
     GrpcExhausted = ("grpc-exhausted-retried", Note):
         "A gRPC service fails with RESOURCE_EXHAUSTED after its work if the response is too large. \
          The transcoder turns that into 429, and the rule lets a retry run after every 429."
@@ -409,6 +413,10 @@ lints! {
          outcome is unknown and the key is stuck."
         => "Execute through an internal listener, whose requests survive that. Under Envoy Gateway \
             and Istio, follow [Change the mode](platforms.md#change-the-mode).";
+    ClusterFromCds = ("cluster-from-cds", Note):
+        "Envoy ends the filter's calls when CDS replaces one of Latchkey's own clusters. For the \
+         internal listener's cluster, each running request then leaves a stuck key."
+        => "Keep these clusters [in the bootstrap](control-plane.md).";
     ClusterSkipsFilters = ("cluster-skips-filters", Warning):
         "A detached attempt goes through the internal listener. It skips filters that only the \
          outer listener has."
@@ -611,6 +619,10 @@ lints! {
          although its route would have waited."
         => "Raise the rule's `execute.timeout_ms`. Or remove that field, and run `latchkey \
             envoy-config --into` again, which takes the route's `timeout`.";
+    RuleTimeoutMissing = ("rule-timeout-missing", Note):
+        "A rule always has a timeout, by default 30 s. A slower request gets 504, although its \
+         route would have waited."
+        => "Set the rule's `execute.timeout_ms` above the time of your slowest request.";
     AttachedTimeoutDefault = ("attached-timeout-default", Warning):
         "An attached attempt ends with its route's timeout, which is 15 s by default. A slower \
          request has an unknown outcome."

@@ -451,8 +451,29 @@ fn a_file_for_lds_changes_in_place_so_that_a_running_envoy_does_not_load_it() {
     folder.succeed(&format!("{ADD} --write"));
     assert!(folder.read("lds.yaml").contains("/v1/payments") && inode() == before);
     assert_eq!(folder.read("lds.yaml.bak"), listeners);
+
+    let guarded = folder.read("lds.yaml");
+    fs::write(folder.path("lds.yaml"), guarded.replacen("prefix: / ", "prefix: /v1/ ", 1)).unwrap();
+    let update = folder.succeed("--into envoy.yaml --write").stderr;
+    assert!(update.contains("let Envoy load lds.yaml") && !update.contains("drain"), "{update}");
+    fs::write(folder.path("lds.yaml"), guarded).unwrap();
+
     folder.succeed("--into envoy.yaml --remove --write");
     assert_eq!([folder.read("envoy.yaml"), folder.read("lds.yaml")], [bootstrap, listeners]);
+}
+
+#[test]
+fn a_build_that_pipes_in_its_template_is_warned_only_if_it_makes_new_secrets() {
+    let folder = Folder::new();
+    let build = || {
+        let mut command =
+            folder.command("--into - --path /v1/payments --client-fixed shop --files .");
+        run(command.stdin(fs::File::open(folder.path("envoy.yaml")).unwrap()))
+    };
+    let (first, second) = (build(), build());
+    assert!(first.stderr.contains("NEW secrets"), "{}", first.stderr);
+    assert!(!second.stderr.contains("NEW secrets"), "{}", second.stderr);
+    assert_eq!((second.code, second.stdout), (Some(0), first.stdout));
 }
 
 const VERSIONED_FILTER: &str = concat!("latchkey_plugin-", env!("CARGO_PKG_VERSION"), ".wasm");

@@ -9,6 +9,7 @@ use latchkey_core::request::find_key::BEGINNING_BYTES;
 
 use super::{Case, Findings, Lint};
 use crate::node::Node;
+use crate::read::Route;
 
 /// Envoy's default (`Listener.per_connection_buffer_limit_bytes`).
 pub(crate) const BUFFER_DEFAULT_BYTES: u64 = 1024 * 1024;
@@ -20,7 +21,11 @@ pub(crate) const BUFFER: &str = "per_connection_buffer_limit_bytes";
 const WINDOW: &str = "initial_stream_window_size";
 
 /// Routes and virtual hosts can raise every limit with these fields. The second is deprecated.
-const RAISED: [&str; 2] = ["request_body_buffer_limit", "per_request_buffer_limit_bytes"];
+pub(crate) const ROUTE_BUFFERS: [&str; 2] =
+    ["request_body_buffer_limit", "per_request_buffer_limit_bytes"];
+
+/// In this version of Envoy, [`ROUTE_BUFFERS`] give a filter no more room.
+const IGNORES_ROUTE_BUFFERS: u64 = 36;
 
 /// How much Envoy holds of a body in one version of HTTP.
 struct Limit {
@@ -123,13 +128,20 @@ fn report_largest(case: &Case<'_>, limit: &Limit, bodies: Bodies, found: &mut Fi
     }
 }
 
-/// The buffer limit that all of the rule's routes grant with a field of [`RAISED`]: the lowest
-/// among them. 0 if one of them sets none, or if there are no routes.
+/// The buffer limit that all of the rule's routes grant: the lowest among them. 0 if one of them
+/// sets none, or if there are no routes.
 fn raised(case: &Case<'_>, rule: &Rule) -> u64 {
-    let limit_of = |node: &Node<'_>| RAISED.iter().find_map(|field| node.number(field));
+    if case.gateway.minor_version() == IGNORES_ROUTE_BUFFERS {
+        return 0;
+    }
+
     let routes = case.routes(rule);
-    let limits = routes
-        .iter()
-        .map(|route| limit_of(&route.node).or(limit_of(&route.host)).unwrap_or_default());
+    let limits = routes.iter().map(|route| route_buffer_bytes(route).unwrap_or_default());
     limits.min().unwrap_or_default()
+}
+
+/// The limit that a route or its virtual host sets with a field of [`ROUTE_BUFFERS`].
+pub(crate) fn route_buffer_bytes(route: &Route<'_>) -> Option<u64> {
+    let limit_of = |node: &Node<'_>| ROUTE_BUFFERS.iter().find_map(|field| node.number(field));
+    limit_of(&route.node).or(limit_of(&route.host))
 }

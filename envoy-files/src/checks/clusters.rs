@@ -5,8 +5,11 @@
 //! A finding about something missing needs a *complete* document: one of an Envoy that gets no
 //! further clusters or listeners from elsewhere.
 
+use std::collections::BTreeSet;
+
 use super::{Case, Findings, Inner, Lint};
 use crate::endpoint::is_local;
+use crate::lint::RESTART;
 use crate::node::Node;
 use crate::read::{HTTP_2, Manager, TOKEN, has_tls, lb_endpoints, protocol};
 use crate::rules::execute_cluster;
@@ -18,6 +21,7 @@ const WHOLE_DOCUMENT: &str = "";
 
 /// The solution if something is not in this document.
 const ELSEWHERE: &str = "check a document that contains it";
+const RUNNING_ENVOY: &str = "check the running Envoy, as in `--envoy http://127.0.0.1:9901`";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let gateway = case.gateway;
@@ -36,6 +40,25 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 
     check_routes_known(case, case.guard.manager, found);
     check_token(case, found);
+    check_replaceable(case, found);
+}
+
+/// Reports Latchkey's own clusters if they come by CDS. Envoy Gateway and Istio offer no other way,
+/// and do not change them.
+fn check_replaceable(case: &Case<'_>, found: &mut Findings) {
+    let gateway = case.gateway;
+    if gateway.control_plane().is_some() {
+        return;
+    }
+
+    let mut names = BTreeSet::from([case.config.state.cluster.as_str()]);
+    names.extend(case.config.rules.iter().filter_map(execute_cluster).map(|(name, _)| name));
+    for name in names.into_iter().filter(|name| gateway.can_replace(name)) {
+        let Some(cluster) = gateway.cluster(name) else { continue };
+        let what = format!("the cluster `{name}` comes from CDS");
+        let instead = format!("move it to `static_resources.clusters`. Then {RESTART}");
+        found.add(Lint::ClusterFromCds, gateway.place(cluster.path(), None), what, instead);
+    }
 }
 
 /// Checks the cluster and the internal listener through which the filter sends requests upstream.
@@ -171,7 +194,8 @@ fn check_protocol(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
 fn check_routes_known(case: &Case<'_>, manager: &Manager<'_>, found: &mut Findings) {
     if case.gateway.route_config(manager).is_none() {
         let what = "the routes are not in this document";
-        found.add(Lint::NotJudged, case.place_in(manager, manager.node.path()), what, ELSEWHERE);
+        let instead = if case.gateway.is_dump { ELSEWHERE } else { RUNNING_ENVOY };
+        found.add(Lint::NotJudged, case.place_in(manager, manager.node.path()), what, instead);
     }
 }
 

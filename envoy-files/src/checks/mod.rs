@@ -29,7 +29,7 @@ mod timeouts;
 
 use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
-pub(crate) use self::buffers::{BUFFER, BUFFER_DEFAULT_BYTES};
+pub(crate) use self::buffers::{BUFFER, BUFFER_DEFAULT_BYTES, ROUTE_BUFFERS, route_buffer_bytes};
 pub(crate) use self::identity::{
     CERTIFICATE_HEADER, DECLARE, EARLY, SAME_CLIENTS, SET_BY, is_written_by_filter, should_remove,
 };
@@ -150,7 +150,7 @@ fn check_placement(gateway: &Gateway<'_>, guards: &[Guard<'_>], found: &mut Find
             "check the running Envoy, as in `--envoy http://127.0.0.1:9901`. This document has no \
              HTTP listener"
         } else {
-            "add the filter before the router, as `latchkey envoy-config` does"
+            "add the filter before the router, as `latchkey envoy-config --into` does"
         };
         let place = gateway.place("", None);
         found.add(Lint::FilterNotFound, place, "no Latchkey filter found", instead);

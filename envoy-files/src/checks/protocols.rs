@@ -7,6 +7,7 @@
 use latchkey_core::config::{Execute, Match, OnUnmatched, PathMatch, Rule, Target};
 
 use super::{Case, Findings, Lint, executing};
+use crate::coverage::path_text;
 use crate::node::Node;
 use crate::read::{Filter, Route};
 
@@ -226,6 +227,18 @@ fn check_transcoder_after(
         found.add(Lint::GrpcUnguarded, place(), what, instead);
     }
 
+    let mut paths = case.config.rules.iter().flat_map(|rule| &rule.matches.paths).peekable();
+    let has_only_grpc_paths =
+        paths.peek().is_some() && paths.all(|path| names_any(path, &services));
+    if has_only_grpc_paths && case.config.on_unmatched == OnUnmatched::Pass {
+        let what = format!(
+            "no rule guards the JSON requests that `{}` turns into gRPC",
+            transcoder.name()
+        );
+        let instead = format!("add their paths, as clients send them, to the rule `{}`", rule.name);
+        found.add(Lint::JsonUnguarded, place(), what, instead);
+    }
+
     // A gRPC service can fail with `RESOURCE_EXHAUSTED` after its work. So the filter takes the
     // transcoder's 429 for an unknown outcome, unless the rule lists 429 as safe to run again.
     let lists = [("retryable", &rule.statuses.retryable), ("not_done", &rule.statuses.not_done)];
@@ -241,6 +254,12 @@ fn check_transcoder_after(
 /// The gRPC services of a transcoder.
 fn services<'a>(filter: &Filter<'a>) -> Vec<&'a str> {
     filter.config().map(|config| config.texts("services")).unwrap_or_default()
+}
+
+/// Whether a rule's `path` has the name of one of these gRPC `services`.
+fn names_any(path: &PathMatch, services: &[&str]) -> bool {
+    let text = path_text(path).replace('\\', "").to_ascii_lowercase();
+    services.iter().any(|service| text.contains(&service.to_ascii_lowercase()))
 }
 
 /// Whether the rule has the path of one of the service's methods, or of all of them.

@@ -58,7 +58,8 @@ fn check_keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
     if timeout_ms == 0 && !is_newer {
         let name = service.text("name").unwrap_or_default();
         let what = format!("Envoy keeps idle connections to `{name}` for an hour or longer");
-        let instead = format!("{FIELD}: 4s, or less than the service's own keep-alive timeout");
+        let instead =
+            format!("{FIELD}: 1s, which must be less than the service's own keep-alive timeout");
         found.add(Lint::IdleTimeoutMissing, place(case, service, FIELD), what, instead);
     }
 }

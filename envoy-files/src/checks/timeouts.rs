@@ -5,7 +5,7 @@
 //! filter sends it itself, often through an internal listener (`inner`). *Outer* is the client's
 //! listener.
 
-use latchkey_core::config::{EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
+use latchkey_core::config::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
@@ -30,6 +30,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         if rule.execute == Execute::Attached {
             check_attached(case, rule, found);
         }
+        check_endless_routes(case, rule, found);
 
         let Some((_, timeout_ms)) = execute_cluster(rule) else { continue };
         for inner in executing(case, rule) {
@@ -41,6 +42,34 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             }
         }
     }
+}
+
+/// Notes a route without a timeout, whose calls now end at a time that nobody has chosen for them.
+fn check_endless_routes(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let Execute::Detached { timeout_ms, .. } = rule.execute else { return };
+    let routes = case.routes(rule);
+    let has_timeout = |route: &Route<'_>, ms| route.node.milliseconds("route.timeout") == Some(ms);
+    let Some(endless) = routes.iter().find(|route| has_timeout(route, 0)) else { return };
+
+    let embedded = case.guard.filter().our_rules().unwrap_or_default();
+    let index = case.config.rules.iter().position(|other| other.name == rule.name);
+    let rules = embedded["rules"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let named = rules.iter().find(|written| written["name"] == rule.name.as_str());
+    let Some(written) = named.or_else(|| rules.get(index?)) else { return };
+    let is_written = timeout_ms != EXECUTE_TIMEOUT_DEFAULT_MS
+        || written.pointer("/execute/timeout_ms").is_some();
+    // `--into` copies the longest timeout of the other routes into the rule.
+    let is_copied = timeout_ms > EXECUTE_TIMEOUT_DEFAULT_MS
+        && routes.iter().any(|route| has_timeout(route, timeout_ms.into()));
+    if is_written && !is_copied {
+        return;
+    }
+
+    let time = seconds(timeout_ms.into());
+    let what = format!("this route has no timeout, but the rule `{}` waits {time}", rule.name);
+    let instead = "`execute.timeout_ms` in the rule, as long as a request can take";
+    let place = case.place(&endless.node.path_of("route.timeout"));
+    found.add(Lint::RuleTimeoutMissing, place, what, instead);
 }
 
 /// Reports a rule whose `timeout_ms` is below its route's timeout. `--into` copies the route's

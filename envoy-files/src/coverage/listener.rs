@@ -34,8 +34,9 @@ pub(super) struct Listener<'a> {
     pub(super) hosts: Vec<VirtualHost<'a>>,
     /// Whether the document shows all of its routes.
     shows_all_routes: bool,
-    /// Whether it has a Latchkey filter that the document does not show.
-    has_hidden_filter: bool,
+    /// Whether examples would prove nothing: the document does not show a Latchkey filter, or a
+    /// later filter changes paths, so that rules and routes see different ones.
+    is_opaque: bool,
 }
 
 pub(super) struct VirtualHost<'a> {
@@ -128,7 +129,9 @@ impl<'a> Listener<'a> {
         }
 
         let has_hidden_filter = manager.filters.iter().any(Filter::is_ours_without_plugin);
-        Some(Self { manager, filters, hosts, shows_all_routes, has_hidden_filter })
+        let mut later = filters.iter().flat_map(|(guard, _)| guard.after());
+        let is_opaque = has_hidden_filter || later.any(|filter| manager.changes_path(filter));
+        Some(Self { manager, filters, hosts, shows_all_routes, is_opaque })
     }
 
     pub(super) const fn has_filter(&self) -> bool {
@@ -146,7 +149,7 @@ impl<'a> Listener<'a> {
 
     /// Fills in what each route takes.
     pub(super) fn send_examples(&mut self, budget: &Budget) {
-        if self.has_hidden_filter {
+        if self.is_opaque {
             return;
         }
         let rules: Vec<&'a Rule> =

@@ -1,5 +1,5 @@
 //! `envoy-config --into`: builds the Latchkey filter, and puts it before the router. Its *carriers*
-//! are the `header_mutation` filters on both sides of it. They put values that only the outer
+//! are the filters on both sides of it. They put values that only the outer
 //! listener knows, such as the client's address, into headers for an internal listener.
 //!
 //! Our *helpers* are the carriers and the [`route_refresher`]. A `Guard` is a Latchkey filter that
@@ -20,7 +20,7 @@ use super::plan::{Plan, Target};
 use super::request::IntoRequest;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
-use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Filter, Guard, Manager, ROUTE_REFRESHER};
+use crate::read::{CARRIERS_AFTER, CARRIERS_BEFORE, Filter, Guard, Manager, ROUTE_REFRESHER};
 
 const FILE: &str = "latchkey_plugin.wasm";
 /// The JSON pointer to the Wasm plugin within an item of `http_filters`.
@@ -57,7 +57,7 @@ pub(super) fn place(
 
     let mut helpers: Vec<Value> = route_refresher(target.manager).into_iter().collect();
     helpers.extend(carriers.before.clone());
-    let old = indexes_of(all, &[ROUTE_REFRESHER, CARRIER_BEFORE]);
+    let old = indexes_of(all, &[[ROUTE_REFRESHER].as_slice(), &CARRIERS_BEFORE].concat());
     let position = match kept_at {
         Some(index) => Position { insert_before: index, stay_at: index.checked_sub(helpers.len()) },
         None => Position { insert_before: end, stay_at: None },
@@ -75,7 +75,7 @@ pub(super) fn place(
         (None, _) => insert(list.path(), end, new_filter(target), rules, request, plan)?,
     }
 
-    let old = indexes_of(all, &[CARRIER_AFTER]);
+    let old = indexes_of(all, &CARRIERS_AFTER);
     let position = match kept_at {
         Some(index) => Position { insert_before: index + 1, stay_at: Some(index + 1) },
         None => Position { insert_before: end, stay_at: None },
@@ -158,7 +158,9 @@ fn put_helpers(
     for filter in wanted {
         let purpose = match filter["name"].as_str() {
             Some(ROUTE_REFRESHER) => "makes Envoy choose the route again after your filters",
-            Some(CARRIER_BEFORE) => "carries values to and from the internal listener",
+            Some(name) if CARRIERS_BEFORE.contains(&name) => {
+                "carries values to and from the internal listener"
+            }
             _ => "removes the carried values from unguarded requests",
         };
         let comment = format!("Latchkey generated this filter. It {purpose}.");

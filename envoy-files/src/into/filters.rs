@@ -136,20 +136,12 @@ pub(super) fn first_translator(manager: &Manager<'_>) -> Option<usize> {
 
 /// Whether the routes see other paths than clients send.
 pub(super) fn changes_paths(manager: &Manager<'_>) -> bool {
-    let changes = |filter: &Filter<'_>| {
-        package(filter) == "grpc_json_transcoder" || manager.rewrites_path(filter)
-    };
-    manager.filters.iter().any(changes)
+    manager.filters.iter().any(|filter| manager.changes_path(filter))
 }
 
-/// Whether some routes are not in a list in this file.
-pub(super) fn has_unknown_routes(manager: &Manager<'_>) -> bool {
-    unknown_routes(manager).is_some()
-}
-
-/// The field that gives a manager routes which are not in a list in this file.
-pub(super) fn unknown_routes<'a>(manager: &Manager<'a>) -> Option<Node<'a>> {
-    let dynamic = ["rds", "scoped_routes", "route_config.vhds"];
+/// The field that gives a manager routes which an internal listener can neither copy nor share.
+pub(super) fn unsupported_routes<'a>(manager: &Manager<'a>) -> Option<Node<'a>> {
+    let dynamic = ["scoped_routes", "route_config.vhds"];
     let hosts = manager.node.items("route_config.virtual_hosts");
     let tree = || hosts.iter().find_map(|host| host.get("matcher"));
     dynamic.iter().find_map(|field| manager.node.at(field)).or_else(tree)

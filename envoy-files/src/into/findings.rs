@@ -6,10 +6,11 @@
 //! *gain* is an improvement that another run would bring.
 
 use latchkey_core::config::{Config, Execute, RuleMode};
-use serde_json::Value;
 
 use super::fit::fit;
-use super::inner::{self, Listener, Monitoring, ejection};
+use super::inner::{Listener, Monitoring, ejection};
+use super::obstacles::Obstacle;
+use super::outdated::outdated;
 use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::request::{IntoError, IntoRequest};
@@ -18,13 +19,16 @@ use crate::execution::first_listener_conditions;
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
-use crate::node::Node;
-use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Guard, Inner, RULE, Route};
+use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, RULE, Route};
 use crate::rules::{execute_cluster, is_direct};
 use crate::source::Source;
 
 const RUN_AGAIN: &str =
     "run `latchkey envoy-config --into` with this file again, and add `--write`";
+
+/// [`RUN_AGAIN`] for the `/config_dump` of a running Envoy.
+const RUN_AND_LOAD: &str = "run `latchkey envoy-config --into` with Envoy's files again, add \
+                            `--write`, and take the next step that it prints";
 
 /// Adds to `found` why `--into` would refuse the file, or what it would improve. `rules` is the
 /// filter's configuration, if it has a file of its own.
@@ -153,10 +157,8 @@ fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings
 fn check_existing(target: &Target<'_>, plan: &mut Plan) {
     check_stale_route(target, plan);
 
-    // `--into` generates nothing for a setup by hand, or for a bootstrap within a dump.
-    let is_bootstrap_file =
-        target.gateway.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.path().is_empty());
-    if manager::is_hand_written(target) || !is_bootstrap_file {
+    // `--into` generates nothing for a setup by hand, or without a bootstrap.
+    if manager::is_hand_written(target) || target.gateway.bootstrap.is_none() {
         return;
     }
 
@@ -164,9 +166,7 @@ fn check_existing(target: &Target<'_>, plan: &mut Plan) {
     let mut reaches = Vec::new();
     for rule in target.config.rules.iter().filter(|rule| rule.execute != Execute::Attached) {
         let reach = Reach::of(target, rule);
-        for obstacle in obstacles::of_reach(target, &reach) {
-            obstacle.refuse(target, plan);
-        }
+        refuse_in_files(obstacles::of_reach(target, &reach), target, plan);
         if let Some((cluster, _)) = execute_cluster(rule) {
             name = Some(cluster);
             reaches.push(reach);
@@ -190,9 +190,7 @@ fn check_internal_listener(
     let Ok(mut wanted) = Listener::build(target, name, reaches, Monitoring::ByRoutes) else {
         return;
     };
-    for obstacle in wanted.obstacles.drain(..) {
-        obstacle.refuse(target, plan);
-    }
+    refuse_in_files(std::mem::take(&mut wanted.obstacles), target, plan);
 
     let Some(path) = outdated(target, &wanted) else { return };
     // A listener that only lacks the monitoring is safe, and `note_gains` reports it.
@@ -206,7 +204,19 @@ fn check_internal_listener(
         wanted.name,
         target.listener()
     );
-    plan.refuse(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, RUN_AGAIN);
+    let instead = if target.gateway.is_dump { RUN_AND_LOAD } else { RUN_AGAIN };
+    plan.refuse(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, instead);
+}
+
+/// Adds refusals to `plan`, unless the document is a dump. A control plane adds many fields that
+/// `--into` does not know, and they prove no fault.
+fn refuse_in_files(obstacles: Vec<Obstacle>, target: &Target<'_>, plan: &mut Plan) {
+    if target.gateway.is_dump {
+        return;
+    }
+    for obstacle in obstacles {
+        obstacle.refuse(target, plan);
+    }
 }
 
 /// Adds a refusal to `plan` if a filter may make Envoy choose another route than the one that
@@ -216,7 +226,8 @@ fn check_stale_route(target: &Target<'_>, plan: &mut Plan) {
     let Some(guard) = target.guard else { return };
     // Only the last filter before Latchkey and its carrier matters. After an earlier filter has
     // discarded the route, nearly any next filter makes Envoy choose it again.
-    let Some(last) = guard.before().iter().rfind(|filter| filter.name() != CARRIER_BEFORE) else {
+    let mut before = guard.before().iter();
+    let Some(last) = before.rfind(|filter| !CARRIERS_BEFORE.contains(&filter.name())) else {
         return;
     };
     let Some(routes) = target.gateway.all_routes(manager) else { return };
@@ -241,49 +252,4 @@ fn has_conditions(route: &Route<'_>) -> bool {
     let mut headers = route.node.items("match.headers").into_iter();
     headers.any(|header| header.text("name") != Some(":method"))
         || !first_listener_conditions(&route.node).is_empty()
-}
-
-/// The path at which the file's internal listener or its helper filters differ from the `wanted`
-/// ones. `None` if they are equal, or if the file has no such generated listener.
-fn outdated(target: &Target<'_>, wanted: &Listener) -> Option<String> {
-    let Inner::Managers(managers) = target.gateway.inner(&wanted.name) else { return None };
-    let actual = managers.first().filter(|manager| inner::is_generated(&manager.listener))?;
-    let mut listener = wanted.value.clone();
-    ejection::allow_longer_times(&mut listener, actual.listener.value());
-
-    let routes = &listener["filter_chains"][0]["filters"][0]["typed_config"]["route_config"];
-    if let Some(path) = difference(&actual.node.get("route_config")?, routes) {
-        return Some(path);
-    }
-    if let Some(change) = wanted.changes.first() {
-        return Some(change.path.clone());
-    }
-
-    for (name, carrier) in
-        [(CARRIER_BEFORE, &wanted.carriers.before), (CARRIER_AFTER, &wanted.carriers.after)]
-    {
-        let present = target.manager.filters.iter().find(|filter| filter.name() == name);
-        if present.map(|filter| filter.node.value()) != carrier.as_ref() {
-            return Some(target.manager.node.path_of("http_filters"));
-        }
-    }
-    None
-}
-
-/// The path of the first difference.
-fn difference(actual: &Node<'_>, wanted: &Value) -> Option<String> {
-    if actual.value() == wanted {
-        return None;
-    }
-    let within = match wanted {
-        Value::Object(fields) => fields.iter().find_map(|(name, wanted)| match actual.get(name) {
-            Some(field) => difference(&field, wanted),
-            None => Some(actual.path_of(name)),
-        }),
-        Value::Array(items) => {
-            actual.list().iter().zip(items).find_map(|(item, wanted)| difference(item, wanted))
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
-    };
-    within.or_else(|| Some(actual.path().to_owned()))
 }

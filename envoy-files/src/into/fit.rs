@@ -2,6 +2,7 @@
 //! `latchkey check` on the result.
 
 use super::listeners;
+use super::reloading::can_reload;
 use super::request::{Fitted, IntoError, IntoRequest};
 use super::rules::inherited::note_inherited;
 use crate::coverage::differences;
@@ -116,6 +117,9 @@ fn fit_with(
     if !plan.adjusted.is_empty() {
         reasons.push(format!("Also set: `{}`.", Vec::from_iter(plan.adjusted).join("`, `")));
     }
+    if !plan.limits.is_empty() {
+        reasons.push(format!("Changed limits: {}.", Vec::from_iter(plan.limits).join(", ")));
+    }
     if new.is_in_config_map() && gateway.guards().is_empty() {
         let reason = "The pod also needs the filter and the secrets: docs/kubernetes.md";
         reasons.push(reason.to_owned());
@@ -132,6 +136,8 @@ fn fit_with(
         findings,
         unchanged_findings: 0,
         dropped,
+        can_reload: can_reload(source, &new),
+        lacks_routes: plan.lacks_routes,
     };
     Ok((fitted, new))
 }

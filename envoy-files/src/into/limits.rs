@@ -6,11 +6,15 @@ use latchkey_core::config::{Config, Execute, Rule};
 
 use super::plan::{Plan, Target};
 use super::reach::Reach;
-use super::rules;
-use crate::checks::{BUFFER, BUFFER_DEFAULT_BYTES, MARGIN_MS, STREAM_IDLE_DEFAULT_MS};
+use super::{filters, rules};
+use crate::checks::{
+    BUFFER, BUFFER_DEFAULT_BYTES, MARGIN_MS, ROUTE_BUFFERS, STREAM_IDLE_DEFAULT_MS,
+    route_buffer_bytes,
+};
 use crate::edit::Change;
 use crate::input::InputError;
 use crate::node::Node;
+use crate::read::Route;
 use crate::rules::client_wait_ms;
 
 const WINDOW: &str = "http2_protocol_options.initial_stream_window_size";
@@ -20,15 +24,7 @@ const STREAM_IDLE: &str = "stream_idle_timeout";
 /// longest wait of a client. `reaches` has the routes of each rule.
 pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], plan: &mut Plan) {
     let manager = target.manager;
-    let held_bytes = config.rules.iter().map(held_bytes).max().unwrap_or_default();
-    let buffers =
-        [(&manager.listener, BUFFER, Some(BUFFER_DEFAULT_BYTES)), (&manager.node, WINDOW, None)];
-    for (node, field, default) in buffers {
-        if node.number(field).or(default).is_some_and(|bytes| bytes <= held_bytes) {
-            plan.change(Change::set(node.path_of(field), 2 * held_bytes));
-            plan.adjusted.insert(field);
-        }
-    }
+    raise_buffers(target, config, reaches, plan);
 
     let wait_ms = config.rules.iter().map(client_wait_ms).max().unwrap_or_default();
     for field in
@@ -49,8 +45,61 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
     if manager.node.get(STREAM_IDLE).is_none() && (!is_bounded || wait_ms >= STREAM_IDLE_DEFAULT_MS)
     {
         let timeout = seconds(STREAM_IDLE_DEFAULT_MS.max(wait_ms + MARGIN_MS));
+        if wait_ms + MARGIN_MS > STREAM_IDLE_DEFAULT_MS {
+            plan.note_limit(STREAM_IDLE, seconds(STREAM_IDLE_DEFAULT_MS), &timeout);
+        }
         plan.change(Change::set(manager.node.path_of(STREAM_IDLE), timeout));
     }
+}
+
+/// Makes room for the largest body. A limit that the owner has written for the whole listener
+/// stays, if the guarded routes can get their own.
+fn raise_buffers(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], plan: &mut Plan) {
+    let manager = target.manager;
+    let held_bytes = config.rules.iter().map(held_bytes).max().unwrap_or_default();
+    // A route that comes by RDS would lose the limit with its next version.
+    let can_edit_routes = target.rds().is_none()
+        && !filters::changes_paths(manager)
+        && reaches.iter().any(|reach| !reach.routes.is_empty());
+
+    let buffers =
+        [(&manager.listener, BUFFER, Some(BUFFER_DEFAULT_BYTES)), (&manager.node, WINDOW, None)];
+    for (node, field, default) in buffers {
+        let written = node.number(field);
+        let Some(old_bytes) = written.or(default).filter(|bytes| *bytes <= held_bytes) else {
+            continue;
+        };
+
+        if written.is_some() && can_edit_routes {
+            for route in reaches.iter().flat_map(|reach| &reach.routes) {
+                raise_route_buffer(route, old_bytes, held_bytes, plan);
+            }
+        } else {
+            plan.change(Change::set(node.path_of(field), 2 * held_bytes));
+            plan.note_limit(field, old_bytes, 2 * held_bytes);
+        }
+    }
+}
+
+/// Gives `route` room for `held_bytes`. Without a limit of its own, it has `listener_bytes`.
+fn raise_route_buffer(route: &Route<'_>, listener_bytes: u64, held_bytes: u64, plan: &mut Plan) {
+    let old_bytes = route_buffer_bytes(route).unwrap_or_default().max(listener_bytes);
+    if old_bytes > held_bytes {
+        return;
+    }
+
+    let [current, deprecated] = ROUTE_BUFFERS;
+    let has_only_deprecated =
+        route.node.get(current).is_none() && route.node.get(deprecated).is_some();
+    let field = if has_only_deprecated { deprecated } else { current };
+    let comment = "Latchkey holds a guarded body until its key is claimed. This needs Envoy 1.37.";
+    plan.change(Change::set(route.node.path_of(field), 2 * held_bytes).with_comment(comment));
+    plan.note_limit(field, old_bytes, format!("{} on guarded routes", 2 * held_bytes));
+    plan.explain(format!(
+        "Guarded bodies above your buffer limit need Envoy 1.37 or later. For 1.36, raise the \
+         listener's own limits to {}.",
+        2 * held_bytes
+    ));
 }
 
 /// Lowers the filter's `limits.listening_max`, unless its configuration sets that limit.
@@ -64,10 +113,10 @@ pub(super) fn lower_listening(
         return Ok(());
     }
 
+    plan.note_limit("limits.listening_max", target.config.limits.listening_max, listening_max);
     let change = Change::set("limits.listening_max", listening_max);
     target.rules = rules::changed(&target.rules, &[change])?;
     target.config = target.rules.config()?;
-    plan.adjusted.insert("limits.listening_max");
     Ok(())
 }
 
@@ -84,9 +133,10 @@ fn held_bytes(rule: &Rule) -> u64 {
 
 /// Raises the timeout in `field` above `wait_ms`, unless it is missing, off (0), or longer.
 fn raise(node: &Node<'_>, field: &'static str, wait_ms: u64, plan: &mut Plan) {
-    if node.milliseconds(field).is_some_and(|ms| ms != 0 && ms <= wait_ms) {
-        plan.change(Change::set(node.path_of(field), seconds(wait_ms + MARGIN_MS)));
-        plan.adjusted.insert(field);
+    if let Some(old_ms) = node.milliseconds(field).filter(|ms| *ms != 0 && *ms <= wait_ms) {
+        let timeout = seconds(wait_ms + MARGIN_MS);
+        plan.note_limit(field, format!("{}s", old_ms as f64 / 1_000.0), &timeout);
+        plan.change(Change::set(node.path_of(field), timeout));
     }
 }
 

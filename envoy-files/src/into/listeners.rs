@@ -210,7 +210,10 @@ fn candidates<'a>(
 /// filter.
 fn is_reached(target: &Target<'_>) -> bool {
     let manager = target.manager;
-    if filters::has_unknown_routes(manager) || filters::changes_paths(manager) {
+    if target.lacks_routes()
+        || filters::unsupported_routes(manager).is_some()
+        || filters::changes_paths(manager)
+    {
         return true;
     }
     let mut reaches = target.config.rules.iter().map(|rule| Reach::of(target, rule));

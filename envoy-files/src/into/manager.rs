@@ -2,7 +2,7 @@
 //! requests go upstream on the client's stream (*attached*), or by the filter's own call to the
 //! cluster (*direct*) or an internal listener.
 //!
-//! That *internal listener* is generated, with copies of the user's routes. A rule's `Reach` is the
+//! That *internal listener* is generated, and copies or shares the user's routes. A rule's `Reach` is the
 //! routes that its requests can take. `target.guard` is the Latchkey filter that the manager
 //! already has. `plan.gains` lists what the edits improve, for `latchkey check`.
 
@@ -59,6 +59,8 @@ pub(super) fn plan(
     if !obstacles::knows_requests(target, plan) {
         return Ok(());
     }
+
+    plan.lacks_routes |= target.lacks_routes();
 
     let all = &target.config.rules;
     let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
@@ -163,7 +165,8 @@ fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
     }
 
     if plan.inner.iter().all(|planned| planned.name != name) {
-        plan.inner.push(InternalListener { name, value, cluster });
+        let discovered_in = target.discovered_in().map(str::to_owned);
+        plan.inner.push(InternalListener { name, value, cluster, discovered_in });
     }
 }
 
@@ -177,7 +180,8 @@ fn final_rules(
     let written = target.rules.json();
     for (index, rule) in target.config.rules.iter().enumerate() {
         let routes = Reach::of(target, rule).routes;
-        let retries = Retries::at_stake(target.gateway, &routes, rule, &written["rules"][index]);
+        let known = (!target.lacks_routes()).then_some(routes.as_slice());
+        let retries = Retries::at_stake(target.gateway, known, rule, &written["rules"][index]);
         if let Retries::Unsent = retries {
             changes.push(Change::set(format!("rules[{index}].unkeyed_retries"), "keep"));
             plan.gains.insert("safe retries for requests without a key");
@@ -199,11 +203,13 @@ fn final_rules(
 pub(super) fn is_hand_written(target: &Target<'_>) -> bool {
     let Some(guard) = target.guard else { return own_cluster(target).is_some() };
     let ours = target.manager.filters.iter().filter(|filter| filter.our_plugin().is_some());
+    let is_elsewhere = |cluster: String| target.gateway.cluster(&cluster).is_none();
     own_cluster(target).is_some()
         || ours.count() > 1
         || guard.filter().kind != "Wasm"
         || guard.filter().needs_route()
-        || filters::has_unknown_routes(target.manager)
+        || filters::unsupported_routes(target.manager).is_some()
+        || (target.rds().is_some() && rules::execute_clusters(guard).into_iter().any(is_elsewhere))
 }
 
 /// The cluster through which the rules call the upstream, if the user wrote it, and not `--into`.
@@ -286,10 +292,12 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
     let mut clusters = reach.routes.iter().flat_map(Route::clusters);
     let may_be_cut =
         clusters.any(|name| target.gateway.can_replace(name)) && !target.was_direct(rule);
-    let loses_monitoring = inner::is_monitored(target, reach)
-        && !direct::is_chosen(target, rule, request)
-        && !target.reloads_direct(rule);
-    if direct::needs_listener(target, reach) || may_be_cut || loses_monitoring {
+    // A later route may need the listener, whose cluster would then need a restart.
+    let can_change = target.rds().is_some() || target.discovered_in().is_some();
+    let stays_direct = direct::is_chosen(target, rule, request) || target.reloads_direct(rule);
+    let prefers_listener = (can_change || inner::is_monitored(target, reach)) && !stays_direct;
+
+    if direct::needs_listener(target, reach) || may_be_cut || prefers_listener {
         Mode::Inner
     } else {
         Mode::Direct
@@ -305,7 +313,9 @@ fn listener(
     kept: &[String],
     plan: &Plan,
 ) -> Result<Option<Listener>, InputError> {
-    for other in &plan.inner {
+    let mut in_same_list = plan.inner.iter().collect::<Vec<_>>();
+    in_same_list.retain(|other| other.discovered_in.as_deref() == target.discovered_in());
+    for other in in_same_list {
         let listener = generate(target, &other.name, modes, reaches)?;
         if listener
             .as_ref()

@@ -4,6 +4,7 @@
 //! request and the response once, on the client's own stream, and none is copied. What is left is
 //! the work of the router. If a route changes nothing, the filter calls its cluster (`direct`).
 //! Otherwise it calls an internal listener, which is generated from the user's routes (`inner/`).
+//! So does a listener whose routes can change while Envoy runs.
 //!
 //! A module here imports only from earlier lines of this list:
 //!
@@ -13,7 +14,8 @@
 //! 3. `clusters`, `cors`, `filter`, `header`, `jwt`, `limits`, `replies` and `resources` each plan
 //!    one part.
 //! 4. `manager` plans a connection manager, and `listeners` the whole file.
-//! 5. `fit` makes the changes and judges the result. `remove` and `findings` build on it.
+//! 5. `outdated` and `reloading` compare the old parts with the new ones.
+//! 6. `fit` makes the changes and judges the result. `remove` and `findings` build on it.
 
 mod clusters;
 mod cors;
@@ -29,8 +31,10 @@ mod limits;
 mod listeners;
 mod manager;
 mod obstacles;
+mod outdated;
 mod plan;
 mod reach;
+mod reloading;
 mod remove;
 mod replies;
 mod request;

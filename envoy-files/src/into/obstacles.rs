@@ -24,10 +24,11 @@ use crate::read::{RULE, Route, http_options, lb_endpoints};
 pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that \
     Envoy's own router sends each request. A client that hangs up then leaves a stuck key";
 
-/// The advice for listeners and routes that are not in the file.
-pub(super) const DYNAMIC: &str = "listeners with their routes, in `static_resources` or in a file \
-    for LDS. For Envoy Gateway or Istio, use `latchkey envoy-config --for`. With another control \
-    plane, add the parts that `latchkey envoy-config` prints there";
+/// The advice for listeners that are not in the file.
+pub(super) const DYNAMIC: &str = "a copy of your listeners, named with `--resources`: see \
+    docs/control-plane.md. For Envoy Gateway or Istio, use `latchkey envoy-config --for`";
+
+const LISTED_ROUTES: &str = "a list of routes in `route_config`, or routes that come by `rds`";
 
 const OWN_ROUTE: &str = "a separate route for guarded requests, without this setting";
 
@@ -75,12 +76,12 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
     lists_routes(target, plan) && ends_with_router(target, plan) && knows_paths(target, plan)
 }
 
-/// Whether the routes are in this file. If not, this adds a refusal to `plan`.
+/// Whether the routes are a list, or come by RDS. If not, this adds a refusal to `plan`.
 fn lists_routes(target: &Target<'_>, plan: &mut Plan) -> bool {
-    if let Some(field) = filters::unknown_routes(target.manager) {
+    if let Some(field) = filters::unsupported_routes(target.manager) {
         let name = field.path().rsplit('.').next().unwrap_or_default();
         let what = format!("the routes come from `{name}`, and not from a list in this file");
-        plan.refuse(Lint::CannotBeAdded, target.place(field.path()), &what, DYNAMIC);
+        plan.refuse(Lint::CannotBeAdded, target.place(field.path()), &what, LISTED_ROUTES);
         return false;
     }
     true
@@ -191,6 +192,8 @@ pub(super) fn of_reach(target: &Target<'_>, reach: &Reach<'_>) -> Vec<Obstacle> 
     all.extend(
         router.and_then(|config| first_listener_command(&config.get("upstream_http_filters")?)),
     );
+    let limiters = filters::of_user(manager).filter(|filter| filter.kind == "RateLimit");
+    all.extend(limiters.filter_map(|filter| quota_by_host(&filter.config()?)));
     all.extend(reach.routes.iter().flat_map(|route| of_route(target, route)));
     all
 }
@@ -202,6 +205,9 @@ pub(super) fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> 
         for (name, field) in message.fields() {
             all.extend(of_field(route, level.role(&name), &name, &field));
         }
+        all.extend(quota_by_host(&message));
+        let of_filters = message.entries("typed_per_filter_config");
+        all.extend(of_filters.iter().filter_map(|(_, config)| quota_by_host(config)));
     }
 
     for level in levels(route) {
@@ -311,6 +317,21 @@ fn has_typed_subsets(cluster: &Node<'_>) -> bool {
     let namespaces = lb_endpoints(cluster).filter_map(|host| host.at("metadata.filter_metadata"));
     let mut values = namespaces.filter_map(|metadata| metadata.value().get(SUBSETS)?.as_object());
     values.any(|subset| !subset.values().all(Value::is_string))
+}
+
+/// An obstacle if `owner` has a rate limit that is charged after the response, by the host that has
+/// served it. The first listener never learns that host.
+fn quota_by_host(owner: &Node<'_>) -> Option<Obstacle> {
+    let needs_host = |limit: &Node<'_>| {
+        let commands = commands_within(limit.value());
+        limit.value().to_string().contains("CLUSTER_LOCALITY_ENTRY")
+            || commands.iter().any(|command| command.name.starts_with("UPSTREAM_"))
+    };
+    let mut limits = owner.items_if_list("rate_limits").into_iter();
+    let limit = limits.find(|limit| limit.is_true("apply_on_stream_done") && needs_host(limit))?;
+
+    let what = "this quota depends on the service's host, so it would count no guarded request";
+    Some(Obstacle::on_route(&limit, what))
 }
 
 fn hash_by_state(policy: &Node<'_>) -> Option<Obstacle> {

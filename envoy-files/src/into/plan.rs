@@ -3,6 +3,7 @@
 //! it.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
 use latchkey_core::config::{Config, Rule};
 use serde_json::Value;
@@ -11,6 +12,7 @@ use crate::edit::{Action, Change};
 use crate::finding::{Findings, Place};
 use crate::input::Document;
 use crate::lint::Lint;
+use crate::node::Node;
 use crate::read::{Gateway, Guard, Manager};
 use crate::rules::is_direct;
 use crate::yaml::FILES;
@@ -21,6 +23,9 @@ pub(super) struct InternalListener {
     pub(super) name: String,
     pub(super) value: Value,
     pub(super) cluster: Value,
+    /// The path of the list in a file for discovery that has the client's listener. `None` if that
+    /// listener is in the bootstrap.
+    pub(super) discovered_in: Option<String>,
 }
 
 /// What has to change, or why nothing can.
@@ -32,6 +37,10 @@ pub(super) struct Plan {
     /// The fields of the user's own listeners and clusters that change. The user gets their
     /// names, and `docs/envoy-files.md` explains each.
     pub(super) adjusted: BTreeSet<&'static str>,
+    /// The limits and timeouts that change, each with its old and its new value.
+    pub(super) limits: BTreeSet<String>,
+    /// Whether some routes come by RDS, and are not in the files.
+    pub(super) lacks_routes: bool,
     /// What the changes improve in a file that already has Latchkey, each as a noun.
     /// `latchkey check` lists them.
     pub(super) gains: BTreeSet<&'static str>,
@@ -76,13 +85,32 @@ impl Target<'_> {
         is_direct(rule) && rules.iter().any(|old| old.name == rule.name && is_direct(old))
     }
 
-    /// Whether the rule is direct, and its listener is in a file that a running Envoy reloads
-    /// (LDS).
+    /// Whether the rule is direct, and a running Envoy reloads its listener (LDS).
     ///
     /// Such a rule should stay direct. Envoy would load the changed rule at once, but not the new
-    /// internal listener that the rule would then call.
+    /// cluster that the rule would then call.
     pub(super) fn reloads_direct(&self, rule: &Rule) -> bool {
-        self.manager.listener.path().starts_with(FILES) && self.was_direct(rule)
+        self.discovered_in().is_some() && self.was_direct(rule)
+    }
+
+    /// The path of the list that has the listener, if that is in a file for discovery (LDS).
+    pub(super) fn discovered_in(&self) -> Option<&str> {
+        let (list, _index) = self.manager.listener.path().rsplit_once('[')?;
+        list.starts_with(FILES).then_some(list)
+    }
+
+    /// The manager's request for routes by RDS.
+    pub(super) fn rds(&self) -> Option<Node<'_>> {
+        self.manager.node.get("rds")
+    }
+
+    /// Whether the routes come by RDS, and the files do not list all of them.
+    pub(super) fn lacks_routes(&self) -> bool {
+        let is_list = |config: Node<'_>| {
+            let hosts = config.items("virtual_hosts");
+            config.get("vhds").is_none() && hosts.iter().all(|host| host.get("matcher").is_none())
+        };
+        self.rds().is_some() && !self.gateway.route_config(self.manager).is_some_and(is_list)
     }
 
     pub(super) fn place(&self, path: &str) -> Place {
@@ -125,6 +153,11 @@ impl Plan {
             Action::Set(value) => Some(value),
             Action::Insert { .. } | Action::Remove => None,
         }
+    }
+
+    /// Records for the user that the limit in `field` changes.
+    pub(super) fn note_limit(&mut self, field: &str, old: impl Display, new: impl Display) {
+        self.limits.insert(format!("`{field}` from {old} to {new}"));
     }
 
     pub(super) fn explain(&mut self, reason: String) {

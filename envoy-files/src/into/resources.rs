@@ -1,6 +1,9 @@
 //! `envoy-config --into`: adds what a file's Latchkey filters share: the cluster for
 //! `latchkey serve` (the *state* cluster), and the internal listeners with their clusters and
-//! bootstrap extension.
+//! bootstrap extensions.
+//!
+//! An internal listener goes next to the client's listener, so that Envoy loads both together. The
+//! clusters go into the bootstrap, because Envoy ends the filter's calls if CDS replaces a cluster.
 
 use serde_json::Value;
 
@@ -12,14 +15,15 @@ use crate::endpoint::Endpoint;
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::Gateway;
-use crate::read::endpoints;
+use crate::read::{Gateway, START_V8, endpoints};
 use crate::write::parts;
 
 const LISTENERS: &str = "static_resources.listeners";
 const CLUSTERS: &str = "static_resources.clusters";
 const FAMILY: &str = "dns_lookup_family";
 const EXTENSIONS: &str = "bootstrap_extensions";
+
+const LISTENER_TYPE: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 
 /// Where `latchkey serve` listens for gateways by default.
 const STATE_PORT: u16 = 7070;
@@ -46,15 +50,19 @@ pub(super) fn plan(
 
     let listeners = std::mem::take(&mut plan.inner);
     for listener in &listeners {
-        put(bootstrap, LISTENERS, &listener.value, LISTENER_COMMENT, plan);
+        put_listener(gateway, listener, plan);
         let comment = "Latchkey generated this cluster. It leads to the internal listener.";
-        put(bootstrap, CLUSTERS, &listener.cluster, comment, plan);
+        let clusters = bootstrap.items(CLUSTERS);
+        let old = clusters.iter().find(|old| old.text("name") == Some(&listener.name));
+        put(old, CLUSTERS, listener.cluster.clone(), comment, plan);
+    }
+    if gateway.has_served_listeners() {
+        add_empty_module(bootstrap, plan)?;
     }
 
-    let (unused, others): (Vec<_>, Vec<_>) = bootstrap
-        .items(LISTENERS)
-        .into_iter()
-        .partition(|listener| is_unused(listener, &listeners, kept));
+    let all = gateway.listeners().into_iter();
+    let (unused, others): (Vec<_>, Vec<_>) =
+        all.partition(|listener| is_unused(listener, &listeners, kept));
     for listener in &unused {
         plan.change(Change::remove(listener.path()));
     }
@@ -116,18 +124,45 @@ fn name_node(bootstrap: &Node<'_>, plan: &mut Plan) {
     }
 }
 
-/// Replaces the item of a list that has the same name, or appends it. If that changes an item,
-/// `plan.gains` gets what the new one improves, for `latchkey check` to report.
-fn put(bootstrap: &Node<'_>, list: &str, item: &Value, comment: &str, plan: &mut Plan) {
-    let all = bootstrap.items(list);
-    let old = all.iter().find(|old| old.text("name") == item["name"].as_str());
-    if let Some(old) = old.filter(|old| old.value() != item) {
-        let waits_longer = inner::ejection::waits_longer(item, old.value());
+/// Envoy before 1.38 can crash if it gets its first Wasm filter while it runs.
+fn add_empty_module(bootstrap: &Node<'_>, plan: &mut Plan) -> Result<(), InputError> {
+    let is_module = |item: &Node<'_>| item.text("typed_config.config.name") == Some(START_V8);
+    if !bootstrap.items(EXTENSIONS).iter().any(is_module) {
+        let comment =
+            "Without this empty module, Envoy 1.36 and 1.37 can crash when Latchkey comes.";
+        plan.change(Change::append(EXTENSIONS, parts::start_v8()?).with_comment(comment));
+    }
+    Ok(())
+}
+
+/// Puts `listener` into the list that has the client's listener. Releases up to 0.8.0 always used
+/// the bootstrap.
+fn put_listener(gateway: &Gateway<'_>, listener: &InternalListener, plan: &mut Plan) {
+    let list = listener.discovered_in.as_deref().unwrap_or(LISTENERS);
+    let mut value = listener.value.clone();
+    if listener.discovered_in.is_some() {
+        value["@type"] = LISTENER_TYPE.into();
+    }
+
+    let all = gateway.listeners();
+    let mut old = all.iter().find(|old| old.text("name") == Some(&listener.name));
+    if let Some(elsewhere) = old.take_if(|old| !old.path().starts_with(list)) {
+        plan.change(Change::remove(elsewhere.path()));
+        plan.gains.insert("guarded requests that follow a new route without a restart");
+    }
+    put(old, list, value, LISTENER_COMMENT, plan);
+}
+
+/// Replaces the `old` item, or appends `item` to `list`. If that changes an item, `plan.gains` gets
+/// what the new one improves, for `latchkey check` to report.
+fn put(old: Option<&Node<'_>>, list: &str, item: Value, comment: &str, plan: &mut Plan) {
+    if let Some(old) = old.filter(|old| *old.value() != item) {
+        let waits_longer = inner::ejection::waits_longer(&item, old.value());
         plan.gains.insert(if waits_longer { inner::ejection::GAIN } else { inner::GAIN });
     }
     plan.change(match old {
-        Some(old) => Change::set(old.path(), item.clone()),
-        None => Change::append(list, item.clone()).with_comment(comment),
+        Some(old) => Change::set(old.path(), item),
+        None => Change::append(list, item).with_comment(comment),
     });
 }
 

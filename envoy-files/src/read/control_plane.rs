@@ -26,6 +26,13 @@ impl<'a> Gateway<'a> {
         hosts.any(|host| host.at(SOURCES).is_some()).then_some(ControlPlane::EnvoyGateway)
     }
 
+    /// Whether listeners come from a server, and not from a file.
+    pub(crate) fn has_served_listeners(&self) -> bool {
+        let source =
+            self.bootstrap.as_ref().and_then(|root| root.at("dynamic_resources.lds_config"));
+        source.is_some_and(|source| source.get("ads").or(source.get("api_config_source")).is_some())
+    }
+
     /// The managers for clients that get their routes from the control plane. The others are the
     /// platform's own, for probes and statistics, or our internal listener.
     pub(crate) fn managers_of_control_plane(&'a self) -> Vec<&'a Manager<'a>> {

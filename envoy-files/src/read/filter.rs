@@ -23,14 +23,18 @@ pub(crate) const NOT_INTERNAL: &str = "latchkey_not_internal";
 /// The filter of the mapper that `--into` puts before the user's mappers of local replies.
 pub(crate) const REPLY_MAPPER: &str = "latchkey_replies";
 
+/// The empty Wasm module with which an Envoy starts whose filter comes from a control plane.
+pub(crate) const START_V8: &str = "start_v8";
+
 /// How the names begin of the extensions that remove a client's header.
 pub(crate) const HEADER_REMOVAL: &str = "latchkey_remove_";
 
 /// How the names begin that `--into` gives to the user's routes.
 pub(crate) const GIVEN_ROUTE_NAME: &str = "latchkey_route_";
 
-/// The carriers in the manifests.
-const CARRIERS_OF_MANIFESTS: [&str; 2] = ["latchkey_context_save", "latchkey_context_remove"];
+/// The carriers for an internal listener with copied routes, and for one that shares its routes.
+pub(crate) const CARRIERS_BEFORE: [&str; 2] = [CARRIER_BEFORE, "latchkey_context_save"];
+pub(crate) const CARRIERS_AFTER: [&str; 2] = [CARRIER_AFTER, "latchkey_context_remove"];
 
 /// An HTTP filter.
 #[derive(Clone)]
@@ -94,8 +98,8 @@ impl<'a> Filter<'a> {
     /// Whether it is one of our filters that only prepare a request for Latchkey, or clean up after
     /// it.
     pub(crate) fn is_carrier(&self) -> bool {
-        [CARRIER_BEFORE, CARRIER_AFTER, ROUTE_REFRESHER].contains(&self.name())
-            || CARRIERS_OF_MANIFESTS.contains(&self.name())
+        let name = self.name();
+        name == ROUTE_REFRESHER || CARRIERS_BEFORE.contains(&name) || CARRIERS_AFTER.contains(&name)
     }
 
     pub(crate) fn is_router(&self) -> bool {

@@ -60,6 +60,22 @@ impl<'a> Manager<'a> {
         self.listener.text("name").unwrap_or_default()
     }
 
+    /// Whether its filter chain asks clients for a certificate.
+    pub(crate) fn asks_for_certificates(&self) -> bool {
+        let Some(socket) = self.chain.get("transport_socket") else { return false };
+        let text = socket.value().to_string();
+        // Without its first letter, the second word fits camel case with `v` or `V`.
+        text.contains("validation_context") || text.contains("alidationContext")
+    }
+
+    /// Whether the later filters and the routes see another path than this `filter` does.
+    pub(crate) fn changes_path(&self, filter: &Filter<'_>) -> bool {
+        let keeps_route = |config: Node<'_>| config.is_true("match_incoming_request_route");
+        let transcodes =
+            filter.kind == "GrpcJsonTranscoder" && !filter.config().is_some_and(keeps_route);
+        transcodes || self.rewrites_path(filter)
+    }
+
     /// Whether `other` has the same port, the same listener name, and the same filter chain match.
     /// The most important comes first, so a greater array means a more similar manager.
     pub(crate) fn similarity(&self, other: &Self) -> [bool; 3] {

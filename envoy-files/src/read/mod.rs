@@ -32,8 +32,8 @@ pub(crate) use case::Case;
 pub(crate) use conditions::{Changes, Input, removes_token};
 pub(crate) use control_plane::{ControlPlane, SIDECAR_LISTENER};
 pub(crate) use filter::{
-    CARRIER_AFTER, CARRIER_BEFORE, Filter, GIVEN_ROUTE_NAME, HEADER_REMOVAL, NOT_INTERNAL,
-    REPLY_MAPPER, ROUTE_REFRESHER,
+    CARRIER_AFTER, CARRIER_BEFORE, CARRIERS_AFTER, CARRIERS_BEFORE, Filter, GIVEN_ROUTE_NAME,
+    HEADER_REMOVAL, NOT_INTERNAL, REPLY_MAPPER, ROUTE_REFRESHER, START_V8,
 };
 pub(crate) use guard::Guard;
 pub(crate) use hosts::VirtualHosts;
@@ -162,6 +162,21 @@ impl<'a> Gateway<'a> {
         all.filter(|filter| filter.our_plugin().is_some()).collect()
     }
 
+    /// The listeners of the bootstrap, and the HTTP listeners of its files for discovery.
+    pub(crate) fn listeners(&self) -> Vec<Node<'a>> {
+        let mut all: Vec<_> = self
+            .bootstrap
+            .iter()
+            .flat_map(|root| root.items("static_resources.listeners"))
+            .collect();
+        for Manager { listener, .. } in &self.managers {
+            if all.iter().all(|known| known.path() != listener.path()) {
+                all.push(listener.clone());
+            }
+        }
+        all
+    }
+
     pub(crate) fn clusters(&self) -> &[Node<'a>] {
         &self.clusters
     }
@@ -195,6 +210,12 @@ impl<'a> Gateway<'a> {
             .as_ref()
             .is_some_and(|bootstrap| bootstrap.at("dynamic_resources.cds_config").is_some());
         self.cluster(cluster).map_or(has_cds, |cluster| !is_static(cluster))
+    }
+
+    /// The 39 in Envoy 1.39, or 0 unless a dump tells.
+    pub(crate) fn minor_version(&self) -> u64 {
+        let field = "node.user_agent_build_version.version.minor_number";
+        self.bootstrap.as_ref().and_then(|bootstrap| bootstrap.number(field)).unwrap_or_default()
     }
 
     /// Whether Envoy may have clusters and listeners from other sources.

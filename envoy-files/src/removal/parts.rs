@@ -9,8 +9,8 @@ use crate::checks::EARLY;
 use crate::edit::{Change, Step, path_of_steps};
 use crate::node::Node;
 use crate::read::{
-    GIVEN_ROUTE_NAME, Gateway, HEADER_REMOVAL, Manager, NOT_INTERNAL, REPLY_MAPPER, http_options,
-    is_generated,
+    GIVEN_ROUTE_NAME, Gateway, HEADER_REMOVAL, Manager, NOT_INTERNAL, REPLY_MAPPER, START_V8,
+    http_options, is_generated,
 };
 
 /// Says whether the user had the part with this address and value before Latchkey.
@@ -78,30 +78,26 @@ fn in_manager<'a>(gateway: &Gateway<'a>, manager: &Manager<'a>) -> Vec<Node<'a>>
 
 /// The clusters, internal listeners and extension that all Latchkey filters share.
 fn shared<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
-    let mut ours = in_bootstrap(gateway);
+    let mut ours = listeners_and_extensions(gateway);
     ours.extend(in_clusters(gateway));
     ours
 }
 
-/// The generated listeners, and the extension for internal listeners unless the user has one too.
-fn in_bootstrap<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
-    let listeners = gateway
-        .bootstrap
-        .iter()
-        .flat_map(|bootstrap| bootstrap.items("static_resources.listeners"));
-    let (mut ours, others): (Vec<_>, Vec<_>) = listeners.partition(is_generated);
+/// The generated listeners and the empty Wasm module. Also the extension for internal listeners,
+/// unless the user has one too.
+fn listeners_and_extensions<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
+    let (mut ours, others): (Vec<_>, Vec<_>) =
+        gateway.listeners().into_iter().partition(is_generated);
+    let user_has_internal =
+        others.iter().any(|listener| listener.get("internal_listener").is_some());
+    let has_added_internal = !ours.is_empty() && !user_has_internal;
 
-    let with_manager = gateway.managers.iter().map(|manager| &manager.listener);
-    let user_has_internal = others
-        .iter()
-        .chain(with_manager)
-        .any(|listener| !is_generated(listener) && listener.get("internal_listener").is_some());
-    if !ours.is_empty() && !user_has_internal {
-        let extensions =
-            gateway.bootstrap.iter().flat_map(|bootstrap| bootstrap.items("bootstrap_extensions"));
-        ours.extend(
-            extensions.filter(|extension| extension.typed_config_of("InternalListener").is_some()),
-        );
+    for extension in gateway.bootstrap.iter().flat_map(|root| root.items("bootstrap_extensions")) {
+        let is_internal = extension.typed_config_of("InternalListener").is_some();
+        let is_module = extension.text("typed_config.config.name") == Some(START_V8);
+        if is_module || (is_internal && has_added_internal) {
+            ours.push(extension);
+        }
     }
     ours
 }

@@ -50,8 +50,8 @@ pub(super) fn unparsable(document: &Document, reason: String) -> InputError {
     };
 
     let reason = "this is a template, and not yet YAML. Render it first, for example with `helm \
-                  template` or `envsubst`, and pass the result. Then copy the changes of `--diff` \
-                  into your template";
+                  template` or `envsubst`, and pipe the result into `--into -`. See \
+                  docs/envoy-files.md#templates";
     InputError { line: Some(number as u64), ..InputError::whole(&document.name, reason.to_owned()) }
 }
 

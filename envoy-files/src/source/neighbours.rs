@@ -1,13 +1,15 @@
-//! Finds the files from which a bootstrap loads its listeners and clusters.
+//! Finds the files from which a bootstrap loads its listeners, clusters and routes.
 
 use std::path::{Component, Path, PathBuf};
 
-use super::{Source, Statistics};
+use super::{Kind, Source, Statistics};
 use crate::input::{Document, InputError};
 use crate::node::Node;
+use crate::read::Gateway;
 
 const LISTENERS: &str = "dynamic_resources.lds_config";
 const CLUSTERS: &str = "dynamic_resources.cds_config";
+const ROUTES: &str = "rds.config_source";
 
 /// Reads the files of resources for the configuration `envoy`, which came from `file`. These are
 /// the `named` ones, and those that it loads if they are in its folder.
@@ -50,8 +52,21 @@ pub fn read_resources(
         }
     }
 
+    // The listeners name the files with their routes.
+    for loaded in missing_routes(&Source::new(envoy, &read(&paths)?)?) {
+        paths.extend(next_to(file, &loaded).filter(|path| !paths.contains(path)));
+    }
+
     let documents = read(&paths)?;
     Ok(paths.into_iter().zip(documents).collect())
+}
+
+/// The paths from which Envoy loads routes that `source` does not have.
+fn missing_routes(source: &Source) -> Vec<String> {
+    let gateway = Gateway::new(&source.file().name, &source.yaml);
+    let managers =
+        gateway.managers.iter().filter(|manager| gateway.route_config(manager).is_none());
+    managers.filter_map(|manager| loaded_path(&manager.node, ROUTES)).map(str::to_owned).collect()
 }
 
 impl Source {
@@ -63,7 +78,10 @@ impl Source {
             Self { statistics: address.and_then(Statistics::read), ..Self::new(&envoy, &[])? };
 
         // A dump can be large, so we do not read it again without need.
-        if named.is_empty() && Node::root(&source.yaml.value).get("dynamic_resources").is_none() {
+        let loads_files = source.kind() == Kind::Bootstrap
+            && (Node::root(&source.yaml.value).get("dynamic_resources").is_some()
+                || !missing_routes(&source.clone()).is_empty());
+        if named.is_empty() && !loads_files {
             return Ok(source);
         }
         let resources =

@@ -19,12 +19,12 @@ pub(crate) fn execute_listener() -> Result<Value, InputError> {
     part("execute-listener", &json!({}))
 }
 
-/// The internal listener of a Kubernetes gateway, without its name. It uses the control plane's
+/// The internal listener for routes that come by RDS, without its name. It uses the control plane's
 /// route configuration with the name `routes`.
 ///
 /// Routes cannot see a client's certificate there. So the listener refuses clients that have one,
 /// unless `ignores_certificates` says that no guarded route reads it.
-pub(super) fn shared_listener(
+pub(crate) fn shared_listener(
     routes: &str,
     ignores_certificates: bool,
 ) -> Result<Value, InputError> {
@@ -42,7 +42,7 @@ pub(super) fn sidecar_listener(port: &str) -> Result<Value, InputError> {
 
 /// The filter before Latchkey that saves a request's metadata and address in headers for the
 /// internal listener, and the filter after Latchkey that removes these headers.
-pub(super) fn context_filters() -> Result<[Value; 2], InputError> {
+pub(crate) fn context_filters() -> Result<[Value; 2], InputError> {
     Ok([part("context-save", &json!({}))?, part("context-remove", &json!({}))?])
 }
 
@@ -60,6 +60,12 @@ pub(crate) fn execute_cluster(name: &str) -> Result<Value, InputError> {
 /// The item of `bootstrap_extensions` that allows internal listeners.
 pub(crate) fn execute_extension() -> Result<Value, InputError> {
     Ok(part("execute-extension", &json!({}))?["bootstrap_extensions"][0].take())
+}
+
+/// The item of `bootstrap_extensions` that lets an older Envoy get its first Wasm filter while it
+/// runs.
+pub(crate) fn start_v8() -> Result<Value, InputError> {
+    Ok(part("start-v8", &json!({}))?[0].take())
 }
 
 /// The cluster `name`, which leads to the `latchkey serve` at `state` and to `more` such servers.

@@ -102,7 +102,7 @@ impl Bootstrap {
 
     /// Executes by the route's cluster, without the internal listener.
     pub(crate) fn execute_directly(&mut self) {
-        self.rule(|it| it["execute"] = json!({ "direct": true }));
+        self.rule(|it| it["execute"] = json!({ "direct": true, "timeout_ms": 30_000 }));
     }
 
     /// Executes by Envoy's router.

@@ -17,7 +17,11 @@ pub(crate) fn dump(mut it: Bootstrap) -> Bootstrap {
         resources[list].as_array().into_iter().flatten().map(named).collect()
     };
     let listeners = all("listeners", &|it| json!({ "active_state": { "listener": it } }));
-    let clusters = all("clusters", &|it| json!({ "cluster": it }));
+    let clusters: Vec<Value> = all("clusters", &|it| json!({ "cluster": it }));
+    let is_ours = |it: &Value| it["cluster"]["name"].as_str().unwrap().starts_with("latchkey");
+    let (ours, clusters): (Vec<_>, Vec<_>) = clusters.into_iter().partition(is_ours);
+    let mut clusters = section("ClustersConfigDump", "dynamic_active_clusters", clusters);
+    clusters["static_clusters"] = ours.into();
     let routes = all("route_configs", &|it| json!({ "route_config": it }));
     let filters = all("extensions", &|it| json!({ "ecds_filter": it }));
     Bootstrap(json!({ "configs": [
@@ -25,7 +29,7 @@ pub(crate) fn dump(mut it: Bootstrap) -> Bootstrap {
             "@type": "type.googleapis.com/envoy.admin.v3.BootstrapConfigDump",
             "bootstrap": it.0,
         },
-        section("ClustersConfigDump", "dynamic_active_clusters", clusters),
+        clusters,
         section("EcdsConfigDump", "ecds_filters", filters),
         section("ListenersConfigDump", "dynamic_listeners", listeners),
         section("RoutesConfigDump", "dynamic_route_configs", routes),

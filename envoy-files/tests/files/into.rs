@@ -316,7 +316,7 @@ const REFUSALS: &[Refusal] = &[
         it.filters(0)[0]["typed_config"]["providers"]["a"]["claim_to_headers"] = claims;
         *it.route(0, "match.headers") = json!([{ "name": "x-client-id" }]);
     }),
-    ("rds", |it| *it.manager(0, "rds.route_config_name") = json!("routes")),
+    ("scoped_routes", |it| *it.manager(0, "scoped_routes.name") = json!("routes")),
     ("LDS", |it| it.0 = json!({ "dynamic_resources": { "lds_config": {} } })),
     ("each other's responses", |it| {
         let config = &mut it.filters(0)[0]["typed_config"];

@@ -8,6 +8,7 @@ mod clients;
 mod control_planes;
 mod coverage;
 mod differences;
+mod discovery;
 mod dumps;
 mod ejection;
 mod inherited;

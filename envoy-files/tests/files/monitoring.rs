@@ -50,12 +50,16 @@ fn a_file_stays_direct_unless_a_setting_would_go_blind() {
         |old| bootstrap::remove(old.manager(0, "access_log.0.typed_config"), "format"),
         |old| *old.manager(0, "access_log.0.filter") = json!({ "response_flag_filter": {} }),
     ];
+    // The route's `timeout: 0s` has a note of its own.
+    let others = |it: &Bootstrap| {
+        Vec::from_iter(it.ids().into_iter().filter(|id| *id != "rule-timeout-missing"))
+    };
     for change in changes {
         let mut old = guarded(&plain);
         change(&mut old);
-        assert_eq!(old.ids(), ["file-outdated"]);
+        assert_eq!(others(&old), ["file-outdated"]);
         let new = fitted(&old, &IntoRequest::default());
-        assert_eq!(new.ids(), [""; 0]);
+        assert_eq!(others(&new), [""; 0]);
         assert!(!is_direct(new));
     }
 }

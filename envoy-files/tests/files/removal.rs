@@ -45,7 +45,7 @@ fn a_removal_gives_back_every_byte() {
     ];
     for (text, request) in cases {
         let new = added(&text, &request);
-        assert!(new.contains("latchkey_plugin.wasm") && !new.contains("limit_bytes: 32768"));
+        assert!(new.contains("latchkey_plugin.wasm") && new.contains("request_body_buffer_limit"));
         assert_eq!(removed(&new).text, text);
     }
 }

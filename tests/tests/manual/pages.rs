@@ -42,6 +42,7 @@ tested_pages! {
     backups: "docs/backups.md",
     changes: "docs/changes.md",
     check: "docs/check.md",
+    control_plane: "docs/control-plane.md",
     data: "docs/data.md",
     doubts: "docs/doubts.md",
     duplicates: "docs/duplicates.md",

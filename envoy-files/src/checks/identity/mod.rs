@@ -148,6 +148,20 @@ fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) 
         return;
     }
 
+    if proof == Proof::None
+        && let Some(open) = open_route(case, name, rule)
+    {
+        let what = format!(
+            "this route turns off the filter that sets `{name}`, so anybody can name a client of \
+             the rule `{}`",
+            rule.name
+        );
+        let instead = "`paths` in the rule that leave out this route, or `metadata: { \
+                       filter_metadata: { latchkey: { rule: \"off\" } } }` on the route";
+        found.add(Lint::ClientForgeable, case.place(open.node.path()), what, instead);
+        return;
+    }
+
     let place = case.place(&case.guard.manager.node.path_of("http_filters"));
     let rule = &rule.name;
     let instead = format!(
@@ -202,13 +216,7 @@ fn header_proof(
     let filters =
         || case.guard.before().iter().filter(|filter| !filter.is_carrier() && counts(filter));
 
-    let on_route = |route: &Route<'_>| {
-        filters()
-            .filter(|filter| route.runs(filter))
-            .map(|filter| proof(filter, route.per_filter(filter.name()).as_ref(), header, rule))
-            .max()
-            .unwrap_or(Proof::None)
-    };
+    let on_route = |route: &Route<'_>| proof_on_route(filters(), route, header, rule);
     if let Some(weakest) = case.routes(rule).iter().map(on_route).min() {
         return weakest;
     }
@@ -218,6 +226,28 @@ fn header_proof(
         if filter.needs_route() { Proof::Unknown } else { proof(filter, None, header, rule) }
     };
     filters().map(without_routes).max().unwrap_or(Proof::None)
+}
+
+/// The strongest proof among the `filters` that run on `route`.
+fn proof_on_route<'f>(
+    filters: impl Iterator<Item = &'f Filter<'f>>,
+    route: &Route<'_>,
+    header: &str,
+    rule: &Rule,
+) -> Proof {
+    filters
+        .filter(|filter| route.runs(filter))
+        .map(|filter| proof(filter, route.per_filter(filter.name()).as_ref(), header, rule))
+        .max()
+        .unwrap_or(Proof::None)
+}
+
+/// A route of the rule on which no filter sets `header`, if one does on the rule's other routes.
+fn open_route<'a>(case: &Case<'a>, header: &str, rule: &Rule) -> Option<Route<'a>> {
+    let filters = || case.guard.before().iter().filter(|filter| !filter.is_carrier());
+    let is_open = |route: &Route<'_>| proof_on_route(filters(), route, header, rule) == Proof::None;
+    let (open, others): (Vec<_>, Vec<_>) = case.routes(rule).into_iter().partition(is_open);
+    open.into_iter().next().filter(|_| !others.is_empty())
 }
 
 /// Whether a filter makes a header safe for the rule's requests. `own` is the route's configuration

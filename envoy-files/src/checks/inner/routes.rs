@@ -33,10 +33,10 @@ struct Effect<'a> {
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in case.config.rules.iter().filter(|rule| execute_cluster(rule).is_some()) {
-        // Skip a listener that `--into` has generated. `crate::into` checks that one.
-        for inner in
-            executing(case, rule).into_iter().filter(|inner| !is_generated(&inner.listener))
-        {
+        // `crate::into` checks the copies that `--into` has generated.
+        let is_generated_copy =
+            |inner: &Manager<'_>| is_generated(&inner.listener) && inner.node.get("rds").is_none();
+        for inner in executing(case, rule).into_iter().filter(|inner| !is_generated_copy(inner)) {
             check_listener(case, inner, rule, found);
         }
     }
@@ -44,7 +44,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 
 fn check_listener<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut Findings) {
     let is_of_manifests = inner.filters.iter().any(|filter| filter.name() == RESTORE);
-    if is_of_manifests && case.gateway.is_dump {
+    if is_of_manifests && case.gateway.is_dump && !is_generated(&inner.listener) {
         check_unused_routes(case, inner, found);
     }
     if case.gateway.route_config(inner).is_none() {

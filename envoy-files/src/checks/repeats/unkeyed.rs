@@ -23,6 +23,8 @@ pub(crate) enum Retries<'a> {
     /// The routes repeat only unsent requests, but a cluster that we cannot see may replace their
     /// policy.
     Unknown,
+    /// We cannot see the routes.
+    UnknownRoutes,
 }
 
 impl<'a> Retries<'a> {
@@ -53,15 +55,19 @@ impl<'a> Retries<'a> {
     }
 
     /// The retries that requests without a key would lose. `Nothing` if the rule lets no such
-    /// request pass, or if its JSON, `written`, already has `unkeyed_retries`.
+    /// request pass, or if its JSON, `written`, already has `unkeyed_retries`. `routes` is `None`
+    /// if they are not in the document.
     pub(crate) fn at_stake(
         gateway: &Gateway<'a>,
-        routes: &[Route<'a>],
+        routes: Option<&[Route<'a>]>,
         rule: &Rule,
         written: &Value,
     ) -> Self {
         let is_undecided = passes_without_key(rule) && written.get("unkeyed_retries").is_none();
-        if is_undecided { Self::of(gateway, routes) } else { Self::Nothing }
+        if !is_undecided {
+            return Self::Nothing;
+        }
+        routes.map_or(Self::UnknownRoutes, |routes| Self::of(gateway, routes))
     }
 
     /// A note that asks the user to choose `unkeyed_retries`. `None` if keeping the retries is
@@ -71,6 +77,7 @@ impl<'a> Retries<'a> {
             Self::Nothing | Self::Unsent => return None,
             Self::Sent(_) => "your policy can send a request twice",
             Self::Unknown => "a cluster outside this file may send a request twice",
+            Self::UnknownRoutes => "a route outside these files may send a request twice",
         };
 
         Some(format!(

@@ -30,6 +30,9 @@ const FIXED_BY_MANIFESTS: [Lint; 8] = [
 const PRINT_AGAIN: &str =
     "print both stages again with `latchkey envoy-config --for` and `--envoy`, and apply them";
 
+/// What advice about `envoy-config --into` lacks if no file has the listeners.
+const OWN_CONTROL_PLANE: &str = "For listeners from your control plane, see docs/control-plane.md";
+
 const CHANGE_MODE: &str = "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`. \
                            Then apply stage 1, wait for any new pods, and apply stage 2. See \
                            docs/platforms.md#change-the-mode";
@@ -56,7 +59,12 @@ pub(crate) fn check<'a>(
         found.routes.doubt();
     }
 
-    let Some(control_plane) = gateway.control_plane() else { return };
+    let Some(control_plane) = gateway.control_plane() else {
+        if gateway.has_served_listeners() {
+            found.extend_advice("--into", OWN_CONTROL_PLANE);
+        }
+        return;
+    };
     new_routes::check(gateway, found);
     found.advise(&FIXED_BY_MANIFESTS, PRINT_AGAIN);
     found.advise(

@@ -1,6 +1,6 @@
 //! `envoy-config --into`: generates an Envoy internal listener with copies of the user's routes.
 //! The filter's own HTTP calls skip the user's router, so they go through this listener to get the
-//! same rewrites and headers.
+//! same rewrites and headers. Routes that come by RDS are shared instead (`shared`).
 //!
 //! A rule's `Reach` is the routes that its requests can take. Values that only the client's
 //! listener knows, such as the client's address, are *carried* here in request headers. The filters
@@ -14,6 +14,7 @@ mod monitoring;
 mod mutations;
 mod responses;
 mod routes;
+mod shared;
 
 use serde_json::{Value, json};
 
@@ -31,7 +32,7 @@ use crate::execution::hashes_by_address;
 use crate::input::InputError;
 use crate::node::Node;
 pub(super) use crate::read::is_generated;
-use crate::read::{EXECUTE_CLUSTER, Manager, Route, http_options};
+use crate::read::{EXECUTE_CLUSTER, Route, http_options};
 use crate::write::parts;
 
 /// Settings of the user's connection manager that its router follows.
@@ -81,12 +82,8 @@ pub(super) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String 
         return name;
     }
 
-    let listeners = gateway
-        .bootstrap
-        .iter()
-        .flat_map(|bootstrap| bootstrap.items("static_resources.listeners"));
-    let mut listeners: Vec<&str> = listeners.filter_map(|listener| listener.text("name")).collect();
-    listeners.extend(gateway.managers.iter().map(Manager::listener_name));
+    let listeners = gateway.listeners();
+    let listeners: Vec<_> = listeners.iter().filter_map(|listener| listener.text("name")).collect();
 
     let mut name = EXECUTE_CLUSTER.to_owned();
     let mut number = 1;
@@ -118,6 +115,10 @@ impl Listener {
         reaches: &[&Reach<'_>],
         level: Monitoring,
     ) -> Result<Self, InputError> {
+        if let Some(rds) = target.rds() {
+            return Self::sharing(target, name, &rds, reaches);
+        }
+
         let SortedRoutes { certain, copied, blocked } = SortedRoutes::of(target, reaches);
         let responses = Responses::of(&copied, &certain);
 
@@ -162,6 +163,9 @@ impl Listener {
         // With a `ttl`, Envoy makes the cookie itself.
         if hash_policies.iter().any(|policy| policy.at("cookie.ttl").is_some()) {
             vary_addresses(&mut cluster);
+        }
+        if target.discovered_in().is_some() {
+            reconnect_for_each_call(&mut cluster);
         }
 
         let carriers = Carriers::new(&carried, &responses);
@@ -235,6 +239,18 @@ fn vary_addresses(cluster: &mut Value) {
     *endpoints = all.into();
 }
 
+/// A connection keeps its routes when LDS replaces its listener. So a pooled one would give the
+/// requests of new clients the old routes, for as long as Envoy drains.
+fn reconnect_for_each_call(cluster: &mut Value) {
+    if let Some(options) = http_options_mut(cluster) {
+        options["common_http_protocol_options"]["max_requests_per_connection"] = 1.into();
+    }
+}
+
+fn http_options_mut(cluster: &mut Value) -> Option<&mut Value> {
+    cluster["typed_extension_protocol_options"].as_object_mut()?.values_mut().next()
+}
+
 /// If a filter may choose a subset of a cluster by metadata, passes that metadata on.
 fn carry_subsets(target: &Target<'_>, clusters: &[&Node<'_>], carried: &mut Carried) {
     if !filters::may_change(target.manager, SUBSETS) {
@@ -298,8 +314,7 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
 /// Raises the header limits of the internal listener's `cluster` to twice those of the `services`.
 /// Each response that they accept then also fits with the headers that the listener adds.
 fn follow_limits(services: &[&Node<'_>], cluster: &mut Value) {
-    let options = cluster["typed_extension_protocol_options"].as_object_mut();
-    let Some(options) = options.and_then(|options| options.values_mut().next()) else { return };
+    let Some(options) = http_options_mut(cluster) else { return };
 
     for service in services {
         let own = http_options(service).unwrap_or_else(|| (*service).clone());

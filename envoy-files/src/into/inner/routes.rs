@@ -20,7 +20,6 @@ use crate::into::plan::Target;
 use crate::into::reach::has;
 use crate::node::Node;
 use crate::read::{GIVEN_ROUTE_NAME, Route, http_options};
-use crate::yaml::FILES;
 
 /// The conditions on the request's path and query. The filter's call has the same ones.
 const BY_PATH: [&str; 8] = [
@@ -123,8 +122,8 @@ impl<'r, 'a> Routes<'r, 'a> {
         let mut copy = self.copy_level(Level::Config, &config);
         copy["name"] = name.into();
         copy["virtual_hosts"] = copies.into();
-        // Envoy loads the internal listener before the clusters that come by discovery.
-        if self.target.manager.listener.path().starts_with(FILES) {
+        // Envoy may load the internal listener before the clusters that come by discovery.
+        if self.target.discovered_in().is_some() {
             copy["validate_clusters"] = false.into();
         }
         copy

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use super::MissingPart;
 use super::mode::{direct_clusters, is_patched};
 use super::question::Question;
-use super::scope::{Scope, check_reached, guarded_routes, is_ours, minor_version};
+use super::scope::{Scope, check_reached, guarded_routes, is_ours};
 use crate::input::{Document, InputError};
 use crate::node::Node;
 use crate::read::{Filter, Gateway, Inner, Route, http_options};
@@ -40,7 +40,7 @@ pub(super) fn read<'a>(
     let (scope, names) = scope(question, gateway)?;
     check_reached(question, &scope)?;
 
-    let minor = minor_version(gateway);
+    let minor = gateway.minor_version();
     let mut policies = Policies {
         merges_proxy: minor >= WITH_1_8,
         merges_extensions: minor >= WITH_1_9,

@@ -83,7 +83,7 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     } else {
         envoy_gateway::read(question, &gateway)?
     };
-    site.starts_v8 = scope::minor_version(&gateway) < STARTS_V8_ANY_TIME;
+    site.starts_v8 = gateway.minor_version() < STARTS_V8_ANY_TIME;
     site.running = running(&gateway);
 
     let [best, other] = mode::ways(question, &scope, &site.running);

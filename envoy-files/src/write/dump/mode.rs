@@ -57,7 +57,8 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
     let mut retries = Vec::new();
     for (index, rule) in rules.iter().enumerate() {
         let routes: Vec<_> = scope.routes(rule).into_iter().map(|(_, route)| route).collect();
-        retries.push(Retries::at_stake(scope.gateway, &routes, rule, &written["rules"][index]));
+        let written = &written["rules"][index];
+        retries.push(Retries::at_stake(scope.gateway, Some(&routes), rule, written));
     }
 
     let with = |calls| way(question, scope, &retries, calls);

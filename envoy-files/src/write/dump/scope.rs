@@ -100,12 +100,6 @@ pub(super) fn check_reached(question: &Question<'_>, scope: &Scope<'_>) -> Resul
     Ok(())
 }
 
-/// The 39 in Envoy 1.39, or 0 if the dump does not tell.
-pub(super) fn minor_version(gateway: &Gateway<'_>) -> u64 {
-    let field = "node.user_agent_build_version.version.minor_number";
-    gateway.bootstrap.as_ref().and_then(|bootstrap| bootstrap.number(field)).unwrap_or_default()
-}
-
 /// Whether the filter comes from manifests that were applied earlier.
 pub(super) fn is_ours(filter: &Filter<'_>) -> bool {
     filter.is_carrier() || filter.is_latchkey()

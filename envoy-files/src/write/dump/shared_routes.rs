@@ -49,7 +49,7 @@ pub(super) fn choose(
     // The internal listener cannot see a client's certificate. It may still let such clients pass,
     // because `preview` refuses the manifests if a guarded route reads the certificate.
     site.routes_ignore_certificates =
-        scope.managers.iter().any(|manager| asks_for_certificates(manager));
+        scope.managers.iter().any(|manager| manager.asks_for_certificates());
     Ok(())
 }
 
@@ -79,13 +79,6 @@ fn can_serve(scope: &Scope<'_>, shared: &[Value], own: &[Value]) -> bool {
     // The shared routes must not deliver those.
     let may_have_more = scope.enabled.is_some();
     own.iter().all(|host| shared.contains(host)) && (may_have_more || shared.len() == own.len())
-}
-
-fn asks_for_certificates(manager: &Manager<'_>) -> bool {
-    let Some(socket) = manager.chain.get("transport_socket") else { return false };
-    let text = socket.value().to_string();
-    // Without its first letter, the second word fits camel case with `v` or `V`.
-    text.contains("validation_context") || text.contains("alidationContext")
 }
 
 /// For each virtual host with the filter, a value that sums up what its routes do with guarded

@@ -12,6 +12,7 @@ const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/gateway");
 fn script(name: &str, mut modules: Vec<PathBuf>) -> anyhow::Result<Command> {
     let tools = Tools::find()?;
     modules.push(Path::new(TESTS).join("platforms/existing_envoy"));
+    modules.push(Path::new(TESTS).join("../../pages"));
     let mut python = Command::new("python3");
     python.env("PYTHONPATH", std::env::join_paths(modules)?).env("no_proxy", "*");
     python.arg("-B").arg(Path::new(TESTS).join("twin").join(name));
@@ -53,6 +54,37 @@ fn no_policy_makes_a_request_run_twice_in_any_mode() -> anyhow::Result<()> {
 #[test]
 fn the_oldest_envoy_runs_no_request_twice_under_any_policy() -> anyhow::Result<()> {
     output(script("policies.py", Vec::new())?.arg("--envoy").arg(envoy("1.36.4")?)).map(drop)
+}
+
+#[test]
+fn large_payments_pass_a_listener_that_keeps_its_small_buffers() -> anyhow::Result<()> {
+    output(&mut script("buffers.py", Vec::new())?).map(drop)
+}
+
+#[test]
+fn payments_follow_changes_in_files_with_rds() -> anyhow::Result<()> {
+    output(script("control_plane.py", Vec::new())?.arg("--form=files")).map(drop)
+}
+
+#[test]
+fn payments_follow_changes_in_files_with_routes_in_the_listener() -> anyhow::Result<()> {
+    output(script("control_plane.py", Vec::new())?.arg("--form=inline")).map(drop)
+}
+
+#[test]
+#[ignore = "builds go-control-plane"]
+fn payments_follow_changes_of_go_control_plane() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let program = folder.path().join("ads");
+    let mut go = Command::new(fetched(&["go"])?);
+    go.current_dir(Path::new(TESTS).join("twin/ads")).env("CGO_ENABLED", "0");
+    output(go.args(["build", "-buildvcs=false", "-o"]).arg(&program))?;
+
+    for form in ["ads", "delta"] {
+        let mut python = script("control_plane.py", Vec::new())?;
+        output(python.args(["--form", form, "--ads"]).arg(&program))?;
+    }
+    Ok(())
 }
 
 #[test]

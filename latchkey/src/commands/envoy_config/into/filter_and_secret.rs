@@ -1,6 +1,7 @@
 //! `envoy-config --into`: writes what Envoy needs next to its changed configuration: the filter's
 //! WebAssembly file, and the secret. `new` is that changed configuration.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use latchkey_envoy_files::{Fitted, secret_variables};
@@ -9,6 +10,10 @@ use super::users_files::UsersFiles;
 use crate::commands::envoy_config::pairing::{self, Pairing, Replacement};
 use crate::commands::envoy_config::{EnvoyConfigArguments, files};
 use crate::embedded::FILTER_FILE;
+use crate::environment;
+
+const NEW_SECRETS: &str = "warning: this run has made NEW secrets. If Latchkey runs already, do \
+    not deploy them, or requests get 503. Export the secrets that are in use before this step";
 
 /// A new file name for this version's filter, if the file that the configuration loads is another
 /// build, which does not fit its rules. `None` if that file can stay.
@@ -68,7 +73,14 @@ pub(super) fn write(
         notes.push(note.to_owned());
         return Ok(notes);
     };
+    let secrets_file = folder.join(environment::FILE);
+    let old_secrets = fs::read(&secrets_file).ok();
     notes.extend(files::write(&folder, needs_filter.then_some(filter), &secrets)?);
+
+    // A build pipes in the same template each time, so nothing shows that a gateway runs already.
+    if !users_files.main.path.is_file() && fs::read(&secrets_file).ok() != old_secrets {
+        notes.push(NEW_SECRETS.to_owned());
+    }
     if needs_filter && Path::new(filter).is_relative() {
         notes.push("Envoy seeks the filter where it starts. --filter sets another path".to_owned());
     }

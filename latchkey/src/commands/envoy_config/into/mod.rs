@@ -6,7 +6,7 @@ mod users_files;
 
 use std::path::Path;
 
-use latchkey_envoy_files::{IntoError, Output, RESTART, as_lines, brief, human};
+use latchkey_envoy_files::{Fitted, IntoError, Output, RESTART, as_lines, brief, human};
 
 pub(super) use self::arguments::IntoArguments;
 use self::users_files::UsersFiles;
@@ -17,6 +17,9 @@ use crate::output::print_aside;
 
 /// The exit code if Latchkey cannot be added safely.
 const EXIT_REFUSED: u8 = 1;
+
+const CHECK_RUNNING: &str = "your routes come by RDS, and are not in these files. So check the \
+                             running Envoy, as in `latchkey check --envoy http://127.0.0.1:9901`";
 
 /// # Errors
 /// Why a file cannot be read or written. The user's file is unchanged then.
@@ -35,7 +38,7 @@ fn remove(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Out
 
     files.update(&new.text, &new.resources);
     ensure_printable(&files, arguments)?;
-    finish(&files, arguments, new.reasons, RESTART)
+    finish(&files, arguments, new.reasons, &restart(&files))
 }
 
 fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output, String> {
@@ -83,10 +86,34 @@ fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output
         ));
     }
 
-    let start = if files.mentioned(&new.filter) { "" } else { "start `latchkey serve`. Then " };
-    let mut output = finish(&files, arguments, notes, &format!("{start}{RESTART}"))?;
+    let mut output = finish(&files, arguments, notes, &next_step(&files, &new))?;
+    if new.lacks_routes {
+        output.stderr += &as_lines(&[CHECK_RUNNING.to_owned()]);
+    }
     output.stderr += &warnings;
     Ok(output)
+}
+
+/// How the `new` files get into Envoy.
+fn next_step(files: &UsersFiles, new: &Fitted) -> String {
+    if new.can_reload
+        && let Some(file) = files.changed_resource()
+    {
+        let name = &file.old.name;
+        return format!(
+            "let Envoy load {name}: serve it, or move a copy over the file. It needs no restart"
+        );
+    }
+
+    let start = if files.mentioned(&new.filter) { "" } else { "start `latchkey serve`. Then " };
+    format!("{start}{}", restart(files))
+}
+
+fn restart(files: &UsersFiles) -> String {
+    if files.changed_resource().is_none() {
+        return RESTART.to_owned();
+    }
+    format!("{RESTART}. These files only work together, so do not let the old Envoy load them")
 }
 
 fn refuse(error: IntoError, aim: &str) -> Result<Output, String> {

@@ -1,11 +1,11 @@
 //! Reads, compares and replaces the user's files: Envoy's main file, and the files from which it
-//! loads listeners or clusters.
+//! loads listeners, clusters or routes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, iter, ptr};
 
-use latchkey_envoy_files::{Document, RESTART, read_resources};
+use latchkey_envoy_files::{Document, read_resources};
 use similar::TextDiff;
 
 use crate::commands::envoy_config::files::file_of_output;
@@ -105,12 +105,6 @@ impl UsersFiles {
             hide_backups_from_git(&backup);
             notes.push(format!("changed {}. The old file is {}", old.name, backup.display()));
             written.push(file);
-        }
-
-        if self.changed_resource().is_some() {
-            notes.push(format!(
-                "these files only work together. Do not load them by discovery, but {RESTART}"
-            ));
         }
         Ok(notes)
     }

@@ -63,9 +63,9 @@ def send_until_decided(stage, request, number):
     return until("the gateway decides", decided)
 
 
-def play(stage, envoy, file, has_latchkey):
+def play(options, stage, file, has_latchkey):
     responses = []
-    with stage.envoy(envoy, file):
+    with stage.envoy(options.envoy, file):
         for number, request in enumerate(stage.case.requests):
             response = send_until_decided(stage, request, number)
             retry = send_until_decided(stage, request, number) if has_latchkey and request.is_guarded else None
@@ -77,6 +77,10 @@ def play(stage, envoy, file, has_latchkey):
             response = send_until_decided(stage, forgery, number)
             if b"idempotency-client-unknown" not in response.body:
                 raise Failure(f"{forgery.line} gets {response}")
+        if has_latchkey:
+            errors = errors_of_check(options, stage, ["--envoy", stage.admin_address])
+            if any(error["id"] == "inner-route-differs" for error in errors):
+                raise Failure(f"check of the running Envoy has {errors}")
     return [Exchange(stage.received_for(number), *pair) for number, pair in enumerate(responses)]
 
 
@@ -119,7 +123,7 @@ def judge(options, stage):
     case = stage.case
     old_file, new_file = f"envoy{case.file.suffix}", f"guarded{case.file.suffix}"
     (stage.folder / old_file).write_text(stage.original)
-    before = play(stage, options.envoy, old_file, has_latchkey=False)
+    before = play(options, stage, old_file, has_latchkey=False)
     check_the_case_itself(case.requests, before)
     if options.without:
         return []
@@ -148,7 +152,7 @@ def judge(options, stage):
         found.append(f"a removal does not give back the file:\n{removal.stderr.decode()}")
     for error in errors_of_check(options, stage, ["--envoy", new_file]):
         found.append(f"check has the error {error['id']}: {error['what']}")
-    after = play(stage, options.envoy, new_file, has_latchkey=True)
+    after = play(options, stage, new_file, has_latchkey=True)
     return found + differences.of_case(case.requests, before, after)
 
 

@@ -187,12 +187,18 @@ class Stage(contextlib.ExitStack):
         self.received.clear()
         log = self.folder / f"{file}.log"
         command = [program, "-c", file, "--concurrency", "1", "--disable-hot-restart", "--file-flush-interval-msec", "50"]
+        admin = {"admin": {"address": {"socket_address": {"address": "127.0.0.1", "port_value": 0}}}}
+        command += ["--config-yaml", json.dumps(admin), "--admin-address-path", "admin"]
         with running(command, self.folder, log.name) as process:
             until("Envoy starts", lambda: process.poll() is not None or "starting workers" in log.read_text())
             until("Envoy listens", lambda: process.poll() is not None or self.is_listening())
             if process.poll() is not None:
                 raise Failure(f"Envoy rejects {file}:\n{log.read_text()[-1500:]}")
             yield
+
+    @property
+    def admin_address(self):
+        return f"http://{(self.folder / 'admin').read_text()}"
 
     def is_listening(self):
         for port in self.ports.values():
