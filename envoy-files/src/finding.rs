@@ -145,9 +145,9 @@ impl Findings {
         }
     }
 
-    /// Adds a `sentence` to each advice that mentions `word`.
-    pub(crate) fn extend_advice(&mut self, word: &str, sentence: &str) {
-        for finding in self.all.iter_mut().filter(|finding| finding.instead.contains(word)) {
+    /// Adds a `sentence` to the advice of each finding that `matches`.
+    pub(crate) fn extend_advice(&mut self, matches: impl Fn(&Finding) -> bool, sentence: &str) {
+        for finding in self.all.iter_mut().filter(|finding| matches(finding)) {
             finding.instead = format!("{}. {sentence}", finding.instead);
         }
     }

@@ -227,10 +227,13 @@ fn check_transcoder_after(
         found.add(Lint::GrpcUnguarded, place(), what, instead);
     }
 
-    let mut paths = case.config.rules.iter().flat_map(|rule| &rule.matches.paths).peekable();
-    let has_only_grpc_paths =
-        paths.peek().is_some() && paths.all(|path| names_any(path, &services));
-    if has_only_grpc_paths && case.config.on_unmatched == OnUnmatched::Pass {
+    // With `auto_mapping`, JSON clients call the paths of the gRPC methods.
+    let maps_same_paths = transcoder.config().is_some_and(|config| config.is_true("auto_mapping"));
+    let has_only_grpc_paths = case.config.rules.iter().all(|rule| {
+        let paths = &rule.matches.paths;
+        !paths.is_empty() && paths.iter().all(|path| is_of_service(path, &services))
+    });
+    if has_only_grpc_paths && !maps_same_paths && case.config.on_unmatched == OnUnmatched::Pass {
         let what = format!(
             "no rule guards the JSON requests that `{}` turns into gRPC",
             transcoder.name()
@@ -256,10 +259,11 @@ fn services<'a>(filter: &Filter<'a>) -> Vec<&'a str> {
     filter.config().map(|config| config.texts("services")).unwrap_or_default()
 }
 
-/// Whether a rule's `path` has the name of one of these gRPC `services`.
-fn names_any(path: &PathMatch, services: &[&str]) -> bool {
-    let text = path_text(path).replace('\\', "").to_ascii_lowercase();
-    services.iter().any(|service| text.contains(&service.to_ascii_lowercase()))
+/// Whether a rule's `path` begins with the name of one of these gRPC `services`.
+fn is_of_service(path: &PathMatch, services: &[&str]) -> bool {
+    let text = path_text(path).replace(['\\', '*'], "");
+    let first_segment = text.split('/').nth(1).unwrap_or_default();
+    services.iter().any(|service| service.eq_ignore_ascii_case(first_segment))
 }
 
 /// Whether the rule has the path of one of the service's methods, or of all of them.

@@ -86,7 +86,8 @@ fn report(gateway: &Gateway<'_>, open: &Forwarding<'_>, bypass: &Bypass<'_>, fou
 
     let at_guarded_host = Request { host: guarded.host.clone(), ..unguarded.clone() };
     let guard = if !open.listener.has_filter() {
-        "add the Latchkey filter to this listener".to_owned()
+        "add the Latchkey filter to this listener, as `envoy-config --into` does with `--listener`"
+            .to_owned()
     } else if rule.matches.paths.is_empty() {
         format!("name the rule `{name}` in this route's metadata")
     } else if rule.matches.matches(&at_guarded_host.target()) && !rule.matches.hosts.is_empty() {

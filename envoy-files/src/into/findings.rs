@@ -8,7 +8,7 @@
 use latchkey_core::config::{Config, Execute, RuleMode};
 
 use super::fit::fit;
-use super::inner::{Listener, Monitoring, ejection};
+use super::inner::{Listener, Loading, Monitoring, ejection};
 use super::obstacles::Obstacle;
 use super::outdated::outdated;
 use super::plan::{Plan, Target};
@@ -19,7 +19,7 @@ use crate::execution::first_listener_conditions;
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
-use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, RULE, Route};
+use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, RULE, Route, is_static};
 use crate::rules::{execute_cluster, is_direct};
 use crate::source::Source;
 
@@ -187,14 +187,18 @@ fn check_internal_listener(
     reaches: &[&Reach<'_>],
     plan: &mut Plan,
 ) {
-    let Ok(mut wanted) = Listener::build(target, name, reaches, Monitoring::ByRoutes) else {
-        return;
-    };
+    // Releases up to 0.8.0 wrote the listener into the bootstrap, also under LDS.
+    let listeners = target.gateway.listeners();
+    let actual = listeners.iter().find(|listener| listener.text("name") == Some(name));
+    let loading = if actual.is_none_or(is_static) { Loading::AtStart } else { Loading::ByLds };
+    let build = |level| Listener::build(target, name, reaches, level, loading);
+
+    let Ok(mut wanted) = build(Monitoring::ByRoutes) else { return };
     refuse_in_files(std::mem::take(&mut wanted.obstacles), target, plan);
 
     let Some(path) = outdated(target, &wanted) else { return };
     // A listener that only lacks the monitoring is safe, and `note_gains` reports it.
-    let Ok(unmonitored) = Listener::build(target, name, reaches, Monitoring::Off) else { return };
+    let Ok(unmonitored) = build(Monitoring::Off) else { return };
     if outdated(target, &unmonitored).is_none() {
         return;
     }

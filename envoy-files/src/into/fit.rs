@@ -136,6 +136,7 @@ fn fit_with(
         findings,
         unchanged_findings: 0,
         dropped,
+        warnings: Vec::from_iter(plan.warnings),
         can_reload: can_reload(source, &new),
         lacks_routes: plan.lacks_routes,
     };

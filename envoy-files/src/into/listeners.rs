@@ -37,6 +37,10 @@ pub(super) fn plan<'a>(
         }
     }
 
+    if request.listener.is_none() {
+        warn_of_other_listeners(&targets, &mut plan);
+    }
+
     plan.has_several_chains = targets.len() > 1;
     let listener = |target: &Target<'_>| target.manager.listener.path().to_owned();
     if targets.iter().any(|target| listener(target) != listener(&targets[0])) {
@@ -60,6 +64,29 @@ pub(super) fn plan<'a>(
     clusters::delay_health_checks(gateway, &mut plan);
     resources::plan(gateway, request, &kept, &mut plan)?;
     Ok(plan)
+}
+
+/// Names each listener that routes a rule's requests, but gets no filter. It may have been left out
+/// on purpose, or may be newer than the last run.
+fn warn_of_other_listeners(targets: &[Target<'_>], plan: &mut Plan) {
+    let Some(first) = targets.first() else { return };
+    for manager in &first.gateway.managers {
+        let is_target = targets.iter().any(|target| std::ptr::eq(target.manager, manager));
+        if is_target || manager.listener.get("internal_listener").is_some() {
+            continue;
+        }
+
+        let (rules, config) = (first.rules.clone(), first.config.clone());
+        let other = Target { manager, guard: None, rules, config, ..*first };
+        if is_reached(&other) {
+            plan.warnings.insert(format!(
+                "warning: {} has no Latchkey, so retries through it run again. To guard it, run \
+                 this once with `--listener {}`.",
+                other.listener(),
+                manager.listener_name()
+            ));
+        }
+    }
 }
 
 /// # Errors

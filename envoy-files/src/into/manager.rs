@@ -2,8 +2,8 @@
 //! requests go upstream on the client's stream (*attached*), or by the filter's own call to the
 //! cluster (*direct*) or an internal listener.
 //!
-//! That *internal listener* is generated, and copies or shares the user's routes. A rule's `Reach` is the
-//! routes that its requests can take. `target.guard` is the Latchkey filter that the manager
+//! That *internal listener* is generated, and copies or shares the user's routes. A rule's `Reach`
+//! is the routes that its requests can take. `target.guard` is the Latchkey filter that the manager
 //! already has. `plan.gains` lists what the edits improve, for `latchkey check`.
 
 use latchkey_core::config::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
@@ -97,6 +97,7 @@ pub(super) fn plan(
     filter::place(target, &rules, request, is_attached, &carriers, plan)?;
 
     if let Some(listener) = listener {
+        warn_of_later_routes(target, plan);
         add_listener(target, listener, plan);
     }
     Ok(())
@@ -151,6 +152,18 @@ fn explain_unknown_filters(target: &Target<'_>, plan: &mut Plan) {
             unknown.name(),
             target.line(unknown.node.path())
         ));
+    }
+}
+
+/// Shared routes can change after this run, and then ask for what the internal listener lacks.
+fn warn_of_later_routes(target: &Target<'_>, plan: &mut Plan) {
+    if target.rds().is_some() && target.manager.chain.get("transport_socket").is_some() {
+        plan.warnings.insert(
+            "warning: guarded requests take your routes without their TLS connection. If a later \
+             route sets a header from it, as from a certificate, clients can forge that header. \
+             Run `latchkey check` on each new version of your routes."
+                .to_owned(),
+        );
     }
 }
 
@@ -294,7 +307,10 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
         clusters.any(|name| target.gateway.can_replace(name)) && !target.was_direct(rule);
     // A later route may need the listener, whose cluster would then need a restart.
     let can_change = target.rds().is_some() || target.discovered_in().is_some();
-    let stays_direct = direct::is_chosen(target, rule, request) || target.reloads_direct(rule);
+    let cannot_share = target.lacks_routes() && target.manager.asks_for_certificates();
+    let stays_direct = direct::is_chosen(target, rule, request)
+        || target.reloads_direct(rule)
+        || (cannot_share && target.was_direct(rule));
     let prefers_listener = (can_change || inner::is_monitored(target, reach)) && !stays_direct;
 
     if direct::needs_listener(target, reach) || may_be_cut || prefers_listener {

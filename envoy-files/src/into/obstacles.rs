@@ -14,7 +14,7 @@ use super::reach::Reach;
 use super::request::IntoRequest;
 use crate::checks::Widening;
 use crate::execution::{
-    Role, Side, Source, commands, commands_within, header_changes, levels, messages,
+    Command, Role, Side, Source, commands, commands_within, header_changes, levels, messages,
 };
 use crate::lint::Lint;
 use crate::node::Node;
@@ -322,10 +322,14 @@ fn has_typed_subsets(cluster: &Node<'_>) -> bool {
 /// An obstacle if `owner` has a rate limit that is charged after the response, by the host that has
 /// served it. The first listener never learns that host.
 fn quota_by_host(owner: &Node<'_>) -> Option<Obstacle> {
+    // The client's route gives the cluster.
+    let is_of_host = |command: &Command<'_>| {
+        command.name.starts_with("UPSTREAM_") && !command.name.starts_with("UPSTREAM_CLUSTER")
+    };
     let needs_host = |limit: &Node<'_>| {
         let commands = commands_within(limit.value());
         limit.value().to_string().contains("CLUSTER_LOCALITY_ENTRY")
-            || commands.iter().any(|command| command.name.starts_with("UPSTREAM_"))
+            || commands.iter().any(is_of_host)
     };
     let mut limits = owner.items_if_list("rate_limits").into_iter();
     let limit = limits.find(|limit| limit.is_true("apply_on_stream_done") && needs_host(limit))?;

@@ -34,6 +34,8 @@ pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
     /// Sentences that tell the user what was chosen or changed.
     pub(super) reasons: Vec<String>,
+    /// Sentences that each run repeats, because they are about a risk that lasts.
+    pub(super) warnings: BTreeSet<String>,
     /// The fields of the user's own listeners and clusters that change. The user gets their
     /// names, and `docs/envoy-files.md` explains each.
     pub(super) adjusted: BTreeSet<&'static str>,

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::read::{Gateway, Guard, is_generated};
+use crate::read::{CARRIER_BEFORE, Gateway, Guard, is_generated};
 use crate::rules::is_direct;
 use crate::source::Source;
 use crate::yaml::FILES;
@@ -29,6 +29,11 @@ fn fixed_parts<'a>(gateway: &'a Gateway<'a>) -> Vec<Option<&'a Value>> {
     let mut parts = Vec::new();
     for guard in gateway.guards() {
         parts.push(Some(guard.plugin.value()));
+        // The internal listener refuses the calls of a draining listener with other carriers.
+        let mut filters = guard.before().iter();
+        let carrier = filters.find(|filter| filter.name() == CARRIER_BEFORE);
+        parts.push(carrier.map(|filter| filter.node.value()));
+
         let server = guard.config().and_then(|config| gateway.cluster(&config.state.cluster));
         for field in ["load_assignment", "transport_socket"] {
             parts.push(server.and_then(|cluster| Some(cluster.get(field)?.value())));

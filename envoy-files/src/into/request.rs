@@ -82,6 +82,8 @@ pub struct Fitted {
     pub unchanged_findings: usize,
     /// A warning for each protection that the change drops, with advice on how to keep it.
     pub dropped: Vec<String>,
+    /// Risks that last, and that each run repeats.
+    pub warnings: Vec<String>,
     /// Whether an Envoy that runs with the old files can load the new listeners without a restart.
     pub can_reload: bool,
     /// Whether routes come by RDS and could not be read, so that only a running Envoy shows them.

@@ -202,9 +202,7 @@ impl<'a> Gateway<'a> {
     /// Whether CDS can replace this cluster while Envoy runs. Envoy then ends the filter's calls to
     /// it.
     pub(crate) fn can_replace(&self, cluster: &str) -> bool {
-        // Static clusters are in `static_resources`, or in a dump's `static_clusters`. A cluster
-        // that this document lacks can only come from CDS.
-        let is_static = |cluster: &Node<'_>| cluster.path().to_ascii_lowercase().contains("static");
+        // A cluster that this document lacks can only come from CDS.
         let has_cds = self
             .bootstrap
             .as_ref()
@@ -297,6 +295,11 @@ pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
     let is_plain = |socket: &Node<'_>| socket.typed_config_of("RawBuffer").is_some();
     cluster.get("transport_socket").is_some_and(|socket| !is_plain(&socket))
         || cluster.get("transport_socket_matches").is_some()
+}
+
+/// Whether a listener or cluster is in `static_resources`, or in a dump's list of static ones.
+pub(crate) fn is_static(resource: &Node<'_>) -> bool {
+    resource.path().to_ascii_lowercase().contains("static")
 }
 
 /// Whether `--into` has generated this listener or cluster.

@@ -54,7 +54,12 @@ pub fn read_resources(
 
     // The listeners name the files with their routes.
     for loaded in missing_routes(&Source::new(envoy, &read(&paths)?)?) {
-        paths.extend(next_to(file, &loaded).filter(|path| !paths.contains(path)));
+        // A template that nobody has named is no error. Its routes are only not judged.
+        let is_readable = |path: &PathBuf| {
+            Document::read(path).is_ok_and(|routes| Source::new(envoy, &[routes]).is_ok())
+        };
+        let found = next_to(file, &loaded).filter(is_readable);
+        paths.extend(found.filter(|path| !paths.contains(path)));
     }
 
     let documents = read(&paths)?;
@@ -80,7 +85,7 @@ impl Source {
         // A dump can be large, so we do not read it again without need.
         let loads_files = source.kind() == Kind::Bootstrap
             && (Node::root(&source.yaml.value).get("dynamic_resources").is_some()
-                || !missing_routes(&source.clone()).is_empty());
+                || !missing_routes(&source).is_empty());
         if named.is_empty() && !loads_files {
             return Ok(source);
         }

@@ -69,6 +69,10 @@ fn routes_that_come_by_rds_are_shared_with_the_users_config_source() {
     assert_eq!(new.manager(1, "rds"), old.manager(0, "rds"));
     assert!(run(&old, &with_rules(RULES)).unwrap().lacks_routes);
 
+    let mut with_tls = Bootstrap(old.0.clone());
+    *with_tls.chain(0, "transport_socket.name") = "tls".into();
+    assert!(run(&with_tls, &with_rules(RULES)).unwrap().warnings[0].contains("forge"));
+
     let with_routes = run_with(&text("envoy.json", &old.0), &routes, with_rules(RULES));
     assert!(!with_routes.lacks_routes);
     assert_eq!(with_routes.resources[0].text, routes.text);
@@ -95,6 +99,10 @@ fn unseen_routes_may_read_a_certificate_and_may_repeat_requests_without_a_key() 
     let tls = json!({ "common_tls_context": { "validation_context": {} } });
     *old.chain(0, "transport_socket.typed_config") = tls;
     assert_eq!(ids(&refusals(run(&old, &with_rules(RULES)))), ["execution-differs"]);
+
+    let (mut direct, _) = with_rds(fitted(&envoy(), &with_rules(RULES)));
+    *direct.chain(0, "transport_socket") = old.chain(0, "transport_socket").take();
+    assert!(!run(&direct, &IntoRequest::default()).unwrap().text.contains("latchkey_execute"));
 }
 
 #[test]
@@ -131,6 +139,21 @@ fn a_copy_in_the_bootstrap_moves_to_its_original_with_a_restart() {
     assert!(!new.can_reload);
 }
 
+#[test]
+fn each_run_names_a_listener_that_was_added_without_latchkey() {
+    let mut new = fitted(&envoy(), &with_rules(RULES));
+    assert_eq!(run(&new, &with_rules(RULES)).unwrap().warnings, [""; 0]);
+
+    let mut later = envoy().listener(0).take();
+    later["name"] = "secure".into();
+    new.at("static_resources.listeners").as_array_mut().unwrap().push(later);
+    let warnings = run(&new, &with_rules(RULES)).unwrap().warnings;
+    assert!(warnings.join(" ").contains("`--listener secure`"), "{warnings:?}");
+
+    let named = IntoRequest { listener: Some("secure".to_owned()), ..with_rules(RULES) };
+    assert_eq!(run(&fitted(&new, &named), &with_rules(RULES)).unwrap().warnings, [""; 0]);
+}
+
 /// The `/config_dump` of an Envoy whose control plane serves everything.
 fn served(mut envoy: Bootstrap) -> Findings {
     let mut all = |list: &str, wrap: fn(&Value) -> Value| {
@@ -165,7 +188,7 @@ fn a_running_envoy_shows_our_clusters_in_cds_and_an_old_copy_with_the_guide_for_
     let found = served(new);
     let old_copy = &found.all()[0];
     assert_eq!(old_copy.lint.id(), "inner-route-differs");
-    assert!(old_copy.instead.ends_with("docs/control-plane.md"), "{}", old_copy.instead);
+    assert!(old_copy.instead.contains("docs/control-plane.md"), "{}", old_copy.instead);
 }
 
 #[test]

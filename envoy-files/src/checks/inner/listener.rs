@@ -35,6 +35,11 @@ const BEFORE: &str = "a `header_mutation` filter before Latchkey that removes a 
                       sets it to this value, and a route that uses the header. `latchkey \
                       envoy-config --into` generates both";
 
+/// [`BEFORE`] for routes that come by RDS, which `--into` does not change.
+const FOR_SHARED_ROUTES: &str = "a `header_mutation` filter before Latchkey that removes a header \
+    and then sets it to this value, and a route that uses only that header. Or `\"execute\": { \
+    \"mode\": \"attached\" }` in the rule";
+
 const ONLY_FIRST: &str = "this filter only in the first listener, before the Latchkey filter";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
@@ -82,7 +87,8 @@ fn report_unknown(
     found: &mut Findings,
 ) {
     let what = format!("the listener `{}` does not know {needed}", inner.listener_name());
-    found.add(Lint::InnerNeedsFirstListener, case.place_in(inner, node.path()), what, BEFORE);
+    let instead = if inner.node.get("rds").is_some() { FOR_SHARED_ROUTES } else { BEFORE };
+    found.add(Lint::InnerNeedsFirstListener, case.place_in(inner, node.path()), what, instead);
 }
 
 /// Checks the format strings in a route's header changes and rewrites.

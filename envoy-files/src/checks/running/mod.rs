@@ -33,6 +33,18 @@ const PRINT_AGAIN: &str =
 /// What advice about `envoy-config --into` lacks if no file has the listeners.
 const OWN_CONTROL_PLANE: &str = "For listeners from your control plane, see docs/control-plane.md";
 
+/// What a running Envoy can still lack although its files have it.
+const FIXED_BY_RESTART: [Lint; 5] = [
+    Lint::ClusterMissing,
+    Lint::FilterNotFound,
+    Lint::InnerRouteDiffers,
+    Lint::InternalListenerMissing,
+    Lint::InternalListenersOff,
+];
+
+const RESTART_IS_DUE: &str =
+    concat!("If Envoy's files are up to date, ", crate::drain_and_restart!());
+
 const CHANGE_MODE: &str = "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`. \
                            Then apply stage 1, wait for any new pods, and apply stage 2. See \
                            docs/platforms.md#change-the-mode";
@@ -61,8 +73,9 @@ pub(crate) fn check<'a>(
 
     let Some(control_plane) = gateway.control_plane() else {
         if gateway.has_served_listeners() {
-            found.extend_advice("--into", OWN_CONTROL_PLANE);
+            found.extend_advice(|finding| finding.instead.contains("--into"), OWN_CONTROL_PLANE);
         }
+        found.extend_advice(|finding| FIXED_BY_RESTART.contains(&finding.lint), RESTART_IS_DUE);
         return;
     };
     new_routes::check(gateway, found);

@@ -10,6 +10,7 @@
 
 use serde_json::{Value, json};
 
+use super::draining;
 use super::mutations::{header_mutation, overwrite};
 use super::responses::Responses;
 use crate::execution::{Source, replace_commands};
@@ -82,6 +83,19 @@ impl Carried {
     /// Carries the metadata `key` by which a filter chooses a subset of a cluster's hosts.
     pub(super) fn subset(&mut self, key: &str) {
         self.add(format!("%DYNAMIC_METADATA({SUBSETS}:{key})%"), Purpose::Subset(key.to_owned()));
+    }
+
+    /// Carries a digest of what all other headers mean, so call this last. Returns the route that
+    /// refuses a call with another digest. `None` if nothing is carried.
+    pub(super) fn seal(&mut self) -> Option<Value> {
+        if self.values.is_empty() {
+            return None;
+        }
+
+        let commands: Vec<&str> = self.values.iter().map(|(command, _)| command.as_str()).collect();
+        let digest = draining::stable_name(&commands.join("\n"));
+        let header = self.add(digest.clone(), Purpose::Route);
+        Some(draining::refuse_other_than(&header, &digest))
     }
 
     /// Carries the value of `command`, if it is new, and returns the name of its header.

@@ -8,6 +8,7 @@
 //! file.
 
 mod carried;
+mod draining;
 pub(super) mod ejection;
 mod logs;
 mod monitoring;
@@ -53,6 +54,14 @@ pub(super) const GAIN: &str = "logs, counters and load balancing that work for g
 
 /// How many different cookies new sessions can get.
 const COOKIES: usize = 64;
+
+/// When Envoy loads an internal listener.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loading {
+    AtStart,
+    /// Also while it runs, next to draining listeners.
+    ByLds,
+}
 
 /// A generated listener, and what it needs elsewhere in the file.
 pub(super) struct Listener {
@@ -104,7 +113,8 @@ impl Listener {
         name: &str,
         reaches: &[&Reach<'_>],
     ) -> Result<Self, InputError> {
-        Self::build(target, name, reaches, Monitoring::ByRules)
+        let loading = target.discovered_in().map_or(Loading::AtStart, |_| Loading::ByLds);
+        Self::build(target, name, reaches, Monitoring::ByRules, loading)
     }
 
     /// Generates the listener with this `level` of monitoring. A lower level gives the routes that
@@ -114,6 +124,7 @@ impl Listener {
         name: &str,
         reaches: &[&Reach<'_>],
         level: Monitoring,
+        loading: Loading,
     ) -> Result<Self, InputError> {
         if let Some(rds) = target.rds() {
             return Self::sharing(target, name, &rds, reaches);
@@ -123,7 +134,7 @@ impl Listener {
         let responses = Responses::of(&copied, &certain);
 
         let mut carried = Carried::default();
-        let mut routes = Routes::new(target, &responses, &mut carried, level);
+        let mut routes = Routes::new(target, &responses, &mut carried, level, loading);
         let mut route_config = routes.copy(name, &copied, &blocked);
         let Routes { changes, mut obstacles, ejection, .. } = routes;
 
@@ -143,6 +154,11 @@ impl Listener {
         }
         if level != Monitoring::Off && may_carry_for_logs(target) {
             monitoring::follow_chosen_clusters(&mut route_config, &mut carried);
+        }
+        if loading == Loading::ByLds
+            && let Some(refusal) = carried.seal()
+        {
+            put_first(&mut route_config, &refusal);
         }
 
         let mut value = parts::execute_listener()?;
@@ -164,7 +180,7 @@ impl Listener {
         if hash_policies.iter().any(|policy| policy.at("cookie.ttl").is_some()) {
             vary_addresses(&mut cluster);
         }
-        if target.discovered_in().is_some() {
+        if loading == Loading::ByLds {
             reconnect_for_each_call(&mut cluster);
         }
 
@@ -237,6 +253,16 @@ fn vary_addresses(cluster: &mut Value) {
             format!("cookie_{id}").into();
     }
     *endpoints = all.into();
+}
+
+/// Puts `route` before the routes of each virtual host that has some.
+fn put_first(route_config: &mut Value, route: &Value) {
+    let hosts = route_config.get_mut("virtual_hosts").and_then(Value::as_array_mut);
+    for host in hosts.into_iter().flatten() {
+        if let Some(routes) = host.get_mut("routes").and_then(Value::as_array_mut) {
+            routes.insert(0, route.clone());
+        }
+    }
 }
 
 /// A connection keeps its routes when LDS replaces its listener. So a pooled one would give the

@@ -12,6 +12,7 @@ use super::carried::Carried;
 use super::ejection::Ejection;
 use super::monitoring::Monitoring;
 use super::responses::Responses;
+use super::{Loading, draining};
 use crate::edit::{Action, Change};
 use crate::execution::{Edit, HeaderChange, Level, Role, Side, header_changes, is_forwarded};
 use crate::into::filters;
@@ -45,6 +46,9 @@ pub(super) struct Routes<'r, 'a> {
     responses: &'r Responses,
     carried: &'r mut Carried,
     has_monitoring: bool,
+    loading: Loading,
+    /// The names by which the copies in the current virtual host ask for their original.
+    asked_names: Vec<String>,
     /// After which time outlier detection counts a call as a failure.
     pub(super) ejection: Ejection<'a>,
     /// The filters of the router and of clusters, which run in the internal listener too.
@@ -61,6 +65,7 @@ impl<'r, 'a> Routes<'r, 'a> {
         responses: &'r Responses,
         carried: &'r mut Carried,
         level: Monitoring,
+        loading: Loading,
     ) -> Self {
         let router = target.manager.filters.last().and_then(|filter| filter.config());
         let mut filters =
@@ -78,6 +83,8 @@ impl<'r, 'a> Routes<'r, 'a> {
             responses,
             carried,
             has_monitoring: level != Monitoring::Off,
+            loading,
+            asked_names: Vec::new(),
             ejection,
             upstream_filters,
             changes: Vec::new(),
@@ -169,6 +176,15 @@ impl<'r, 'a> Routes<'r, 'a> {
                 0,
                 json!({ "name": name, "match": conditions, "direct_response": { "status": 400 } }),
             );
+        }
+
+        let mut names = std::mem::take(&mut self.asked_names);
+        if self.loading == Loading::ByLds && !names.is_empty() {
+            let routes = host.items("routes");
+            names.extend(routes.iter().filter_map(|route| route.text("name")).map(str::to_owned));
+            names.sort();
+            names.dedup();
+            copies.insert(0, draining::refuse_unknown_routes(&self.carried.route(), &names));
         }
         copies
     }
@@ -283,8 +299,9 @@ impl<'r, 'a> Routes<'r, 'a> {
 
         let mut copy: Map<String, Value> =
             by_path.into_iter().map(|(name, field)| (name, field.value().clone())).collect();
-        let chosen =
-            json!({ "name": self.carried.route(), "string_match": { "exact": self.name(route) } });
+        let name = self.name(route);
+        let chosen = json!({ "name": self.carried.route(), "string_match": { "exact": name } });
+        self.asked_names.push(name);
         copy.insert("headers".to_owned(), json!([chosen]));
         copy.into()
     }
@@ -317,20 +334,21 @@ impl<'r, 'a> Routes<'r, 'a> {
             return name.to_owned();
         }
 
-        let mut number = 1;
+        // Under LDS, a name must mean the same route in the next version of the file.
+        let mut start = GIVEN_ROUTE_NAME.to_owned();
+        if self.loading == Loading::ByLds {
+            let conditions = route.node.value()["match"].to_string();
+            start += &format!("{}_", draining::stable_name(&conditions));
+        }
+
         let is_given = |name: &str| {
             self.changes.iter().any(|change| change.action == Action::Set(name.into()))
         };
-        while count(&given_name(number)) > 0 || is_given(&given_name(number)) {
-            number += 1;
-        }
-        self.changes.push(Change::set(route.node.path_of("name"), given_name(number)));
-        given_name(number)
+        let mut names = (1..).map(|number: usize| format!("{start}{number}"));
+        let name = names.find(|name| count(name) == 0 && !is_given(name)).unwrap_or_default();
+        self.changes.push(Change::set(route.node.path_of("name"), name.as_str()));
+        name
     }
-}
-
-fn given_name(number: usize) -> String {
-    format!("{GIVEN_ROUTE_NAME}{number}")
 }
 
 /// Whether a request header would make the router repeat an execution, or end it.

@@ -2,6 +2,7 @@
 
 import contextlib
 import copy
+import http.client
 import json
 import shlex
 import subprocess
@@ -59,6 +60,7 @@ class Site:
 
         self.listener = copy.deepcopy(LISTENERS["resources"][0]) | address(rig.port)
         self.action = {"cluster": "blue", "timeout": "30s"}
+        self.earlier_routes = []
         self.clusters, self.endpoints = {"blue": {}}, {"blue": "blue-1", "green": "green"}
         rules = [{"name": "api", "paths": ["/v1/"], "client": {"fixed": "shop"}}]
         (rig.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": rules}))
@@ -110,7 +112,7 @@ class Site:
 
     def resources(self):
         route = {"match": {"prefix": "/v1/"}, "route": self.action}
-        routes = {"name": "api", "virtual_hosts": [{"name": "api", "domains": ["*"], "routes": [route]}]}
+        routes = {"name": "api", "virtual_hosts": [{"name": "api", "domains": ["*"], "routes": [*self.earlier_routes, route]}]}
         listener = copy.deepcopy(self.listener)
         manager_of(listener)["rds"]["config_source"] = self.source("rds")
         if self.form == "inline":
@@ -151,6 +153,12 @@ class Site:
                 return is_ready and send(self.rig.port, "GET", "/v1/probe").body == expected
 
         until(f"Envoy has {shown or expected}", is_applied)
+
+    def apply_routes(self, earlier_routes):
+        self.version += 1
+        self.earlier_routes = earlier_routes
+        manager_of(self.listener)["server_name"] = f"routes-{self.version}-"
+        self.apply(f"routes-{self.version}-")
 
     def pay(self, call, **headers):
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
@@ -253,10 +261,48 @@ def problems_of_check(site):
     """The check of the running Envoy is content, until a copy is old or Latchkey's cluster comes by CDS."""
     problems = [f"check has {it}" for it in site.findings() if it["severity"] == "error" or it["id"] == "cluster-from-cds"]
     if site.form == "inline":
+        problems += problems_of_draining(site)
+        site.apply_routes([tenant_route("own")])
+        problems += [f"check has {it}" for it in site.findings() if it["severity"] == "error"]
+
         resources = site.resources()
         manager_of(resources["lds"][0])["route_config"]["virtual_hosts"][0]["routes"][0]["route"]["prefix_rewrite"] = "/v3/"
         site.deliver(resources)
         until("check finds the old copy", lambda: any(it["id"] == "inner-route-differs" for it in site.findings()))
+    return problems
+
+
+def tenant_route(tenant, **settings):
+    """Only the client's listener can judge `runtime_fraction`, so the internal listener asks it for the route's name."""
+    conditions = {"prefix": "/v1/", "headers": [{"name": "x-tenant", "string_match": {"exact": tenant}}]}
+    conditions["runtime_fraction"] = {"default_value": {"numerator": 100}}
+    return {"match": conditions, "route": {"cluster": "green", "prefix_rewrite": f"/{tenant}/"}, **settings}
+
+
+def problems_of_draining(site):
+    """A connection that outlives its listener keeps its route, or is refused. It never gets another's."""
+    site.action = {"cluster": "green"}
+    carried = {"request_headers_to_add": [{"header": {"key": "x-address", "value": "%DOWNSTREAM_LOCAL_PORT%"}}]}
+    steps = [
+        ([tenant_route("other"), tenant_route("own")], "own", (201, b"green /own/payouts")),
+        ([tenant_route("other"), tenant_route("own")], "none", (201, b"green /v1/payouts")),
+        ([tenant_route("other")], "own", (503, 0)),
+        ([tenant_route("other", **carried), tenant_route("own")], "own", (503, 0)),
+    ]
+    problems = []
+    for routes, tenant, expected in steps:
+        site.apply_routes([tenant_route("own")])
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", site.rig.port)) as connection:
+            connection.request("GET", "/v1/probe")
+            connection.getresponse().read()
+            site.apply_routes(routes)
+
+            call = str(uuid.uuid4())
+            connection.request("POST", "/v1/payouts", "", {"x-call": call, "idempotency-key": call, "x-tenant": tenant})
+            response = connection.getresponse()
+            got = (response.status, response.read() if response.status == 201 else site.runs[call])
+        problems += [] if got == expected else [f"{got} for `{tenant}` under {routes}"]
+    site.apply_routes([])
     return problems
 
 

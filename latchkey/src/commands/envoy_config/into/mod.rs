@@ -90,19 +90,21 @@ fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output
     if new.lacks_routes {
         output.stderr += &as_lines(&[CHECK_RUNNING.to_owned()]);
     }
-    output.stderr += &warnings;
+    output.stderr += &(as_lines(&new.warnings) + &warnings);
     Ok(output)
 }
 
 /// How the `new` files get into Envoy.
 fn next_step(files: &UsersFiles, new: &Fitted) -> String {
-    if new.can_reload
-        && let Some(file) = files.changed_resource()
-    {
-        let name = &file.old.name;
-        return format!(
-            "let Envoy load {name}: serve it, or move a copy over the file. It needs no restart"
-        );
+    let changed: Vec<_> = files.changed_resources().map(|file| file.old.name.as_str()).collect();
+    if new.can_reload && !changed.is_empty() {
+        let names = changed.join(" and ");
+        let load = format!("let Envoy load {names}: serve it, or move a copy over the file");
+        let bootstrap = &files.main.old.name;
+        if files.main.is_changed() {
+            return format!("{load}. For the changes in {bootstrap}, also {RESTART}");
+        }
+        return format!("{load}. If Envoy has started with this {bootstrap}, it needs no restart");
     }
 
     let start = if files.mentioned(&new.filter) { "" } else { "start `latchkey serve`. Then " };
@@ -110,7 +112,7 @@ fn next_step(files: &UsersFiles, new: &Fitted) -> String {
 }
 
 fn restart(files: &UsersFiles) -> String {
-    if files.changed_resource().is_none() {
+    if files.changed_resources().next().is_none() {
         return RESTART.to_owned();
     }
     format!("{RESTART}. These files only work together, so do not let the old Envoy load them")
@@ -137,10 +139,13 @@ fn ensure_printable(files: &UsersFiles, arguments: &EnvoyConfigArguments) -> Res
         return Ok(());
     }
 
-    match files.changed_resource() {
-        Some(file) => Err(format!("{} has to change too, so add --diff or --write", file.old.name)),
-        None => Ok(()),
-    }
+    let Some(file) = files.changed_resources().next() else { return Ok(()) };
+    let advice = if files.main.path.is_file() {
+        "add --diff or --write"
+    } else {
+        "render all files into one folder, and pass Envoy's own file there with --write"
+    };
+    Err(format!("{} has to change too, so {advice}", file.old.name))
 }
 
 /// Writes, shows or prints the new files. `next` is what the user has to do after --write.

@@ -62,8 +62,8 @@ impl UsersFiles {
         self.all().any(UsersFile::is_changed)
     }
 
-    pub(super) fn changed_resource(&self) -> Option<&UsersFile> {
-        self.resources.iter().find(|file| file.is_changed())
+    pub(super) fn changed_resources(&self) -> impl Iterator<Item = &UsersFile> {
+        self.resources.iter().filter(|file| file.is_changed())
     }
 
     /// Whether any file had `text` before the change.
@@ -136,7 +136,7 @@ impl UsersFile {
         Self { path, new: old.text.clone(), old }
     }
 
-    fn is_changed(&self) -> bool {
+    pub(super) fn is_changed(&self) -> bool {
         self.new != self.old.text
     }
 
