@@ -19,7 +19,7 @@ use crate::execution::first_listener_conditions;
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
-use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, RULE, Route, is_static};
+use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, RULE, Route};
 use crate::rules::{execute_cluster, is_direct};
 use crate::source::Source;
 
@@ -187,20 +187,20 @@ fn check_internal_listener(
     reaches: &[&Reach<'_>],
     plan: &mut Plan,
 ) {
-    // Releases up to 0.8.0 wrote the listener into the bootstrap, also under LDS.
-    let listeners = target.gateway.listeners();
-    let actual = listeners.iter().find(|listener| listener.text("name") == Some(name));
-    let loading = if actual.is_none_or(is_static) { Loading::AtStart } else { Loading::ByLds };
-    let build = |level| Listener::build(target, name, reaches, level, loading);
-
-    let Ok(mut wanted) = build(Monitoring::ByRoutes) else { return };
+    let build = |level, loading| Listener::build(target, name, reaches, level, loading);
+    let Ok(mut wanted) = build(Monitoring::ByRoutes, Loading::AtStart) else { return };
     refuse_in_files(std::mem::take(&mut wanted.obstacles), target, plan);
-
     let Some(path) = outdated(target, &wanted) else { return };
-    // A listener that only lacks the monitoring is safe, and `note_gains` reports it.
-    let Ok(unmonitored) = build(Monitoring::Off) else { return };
-    if outdated(target, &unmonitored).is_none() {
-        return;
+
+    // The form for LDS follows the routes too. So does a listener that only lacks the monitoring,
+    // which `note_gains` reports.
+    for (level, loading) in
+        [(Monitoring::ByRoutes, Loading::ByLds), (Monitoring::Off, Loading::AtStart)]
+    {
+        let Ok(other_form) = build(level, loading) else { return };
+        if outdated(target, &other_form).is_none() {
+            return;
+        }
     }
 
     let what = format!(

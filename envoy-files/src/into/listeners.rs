@@ -79,11 +79,14 @@ fn warn_of_other_listeners(targets: &[Target<'_>], plan: &mut Plan) {
         let (rules, config) = (first.rules.clone(), first.config.clone());
         let other = Target { manager, guard: None, rules, config, ..*first };
         if is_reached(&other) {
+            let remedy = match manager.listener_name() {
+                "" => "give it a `name`, and run this once with `--listener NAME`".to_owned(),
+                name => format!("run this once with `--listener {name}`"),
+            };
             plan.warnings.insert(format!(
-                "warning: {} has no Latchkey, so retries through it run again. To guard it, run \
-                 this once with `--listener {}`.",
-                other.listener(),
-                manager.listener_name()
+                "warning: {} has no Latchkey, so retries through it run again. To guard it, \
+                 {remedy}.",
+                other.listener()
             ));
         }
     }

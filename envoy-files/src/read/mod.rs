@@ -297,9 +297,9 @@ pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
         || cluster.get("transport_socket_matches").is_some()
 }
 
-/// Whether a listener or cluster is in `static_resources`, or in a dump's list of static ones.
-pub(crate) fn is_static(resource: &Node<'_>) -> bool {
-    resource.path().to_ascii_lowercase().contains("static")
+/// Whether a cluster is in `static_resources`, or in a dump's list of static ones.
+fn is_static(cluster: &Node<'_>) -> bool {
+    cluster.path().to_ascii_lowercase().contains("static")
 }
 
 /// Whether `--into` has generated this listener or cluster.

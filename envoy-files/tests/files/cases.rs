@@ -138,6 +138,7 @@ const CASES: &[Case] = &[
         it.rule(|rule| {
             *rule = json!({ "source": "github-events", "paths": ["/events"], "outcomes": { "final": [401] } });
             rule["request_body_max_bytes"] = json!(1024);
+            rule["execute"] = json!({ "direct": true, "timeout_ms": 30_000 });
         });
     }),
     ("form-loses-cookie", |it| {

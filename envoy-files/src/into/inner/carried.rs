@@ -19,6 +19,9 @@ use crate::read::{CARRIER_AFTER, CARRIER_BEFORE};
 
 const FILTERS: &str = "type.googleapis.com/envoy.extensions.filters.http";
 
+/// Under LDS, this header tells which version of the carrier has set the others.
+const DIGEST: &str = "latchkey-carried-digest";
+
 /// What the internal listener does with a carried value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Purpose {
@@ -39,6 +42,8 @@ enum Purpose {
 pub(super) struct Carried {
     /// The value at index 0 travels in `latchkey-carried-1`, and so on.
     values: Vec<(String, Purpose)>,
+    /// The value of [`DIGEST`].
+    digest: Option<String>,
 }
 
 /// The filters on both sides of Latchkey.
@@ -85,17 +90,12 @@ impl Carried {
         self.add(format!("%DYNAMIC_METADATA({SUBSETS}:{key})%"), Purpose::Subset(key.to_owned()));
     }
 
-    /// Carries a digest of what all other headers mean, so call this last. Returns the route that
-    /// refuses a call with another digest. `None` if nothing is carried.
-    pub(super) fn seal(&mut self) -> Option<Value> {
-        if self.values.is_empty() {
-            return None;
-        }
-
+    /// Carries a digest of what all other headers mean, unless there are none. So call this last.
+    /// Returns the route that refuses a call with another digest.
+    pub(super) fn seal(&mut self) -> Value {
         let commands: Vec<&str> = self.values.iter().map(|(command, _)| command.as_str()).collect();
-        let digest = draining::stable_name(&commands.join("\n"));
-        let header = self.add(digest.clone(), Purpose::Route);
-        Some(draining::refuse_other_than(&header, &digest))
+        self.digest = (!commands.is_empty()).then(|| draining::stable_name(&commands.join("\n")));
+        draining::refuse_other_than(DIGEST, self.digest.as_deref())
     }
 
     /// Carries the value of `command`, if it is new, and returns the name of its header.
@@ -110,7 +110,9 @@ impl Carried {
     }
 
     fn removals(&self) -> Vec<Value> {
-        (0..self.values.len()).map(|index| json!({ "remove": header_name(index) })).collect()
+        let digest = self.digest.as_ref().map(|_| DIGEST.to_owned());
+        let headers = (0..self.values.len()).map(header_name).chain(digest);
+        headers.map(|header| json!({ "remove": header })).collect()
     }
 
     /// Makes the internal listener's connection manager use the values, and remove their headers.
@@ -175,6 +177,7 @@ impl Carriers {
         for (index, (command, _)) in carried.values.iter().enumerate() {
             requests.push(overwrite(&header_name(index), command));
         }
+        requests.extend(carried.digest.iter().map(|digest| overwrite(DIGEST, digest)));
         Self {
             before: header_mutation(CARRIER_BEFORE, requests, responses.restorations()),
             after: header_mutation(CARRIER_AFTER, carried.removals(), Vec::new()),

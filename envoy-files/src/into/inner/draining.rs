@@ -13,8 +13,10 @@ pub(super) fn stable_name(content: &str) -> String {
     hex::encode(&Sha256::digest(content)[..4])
 }
 
-/// A route that refuses a call unless its `header` has this `value`.
-pub(super) fn refuse_other_than(header: &str, value: &str) -> Value {
+/// A route that refuses a call unless its `header` has this `value`, or is missing for `None`.
+pub(super) fn refuse_other_than(header: &str, value: Option<&str>) -> Value {
+    let Some(value) = value else { return refusal(vec![is_present(header)]) };
+
     let mut differs = is_not(header, value);
     differs["treat_missing_header_as_empty"] = true.into();
     refusal(vec![differs])
@@ -22,11 +24,15 @@ pub(super) fn refuse_other_than(header: &str, value: &str) -> Value {
 
 /// A route that refuses a call whose `header` names a route that is not among the `known` ones.
 pub(super) fn refuse_unknown_routes(header: &str, known: &[String]) -> Value {
-    let mut conditions = vec![json!({ "name": header, "present_match": true })];
+    let mut conditions = vec![is_present(header)];
     // Envoy writes `-` for a route without a name.
     let names = known.iter().map(String::as_str).chain(["-"]);
     conditions.extend(names.map(|name| is_not(header, name)));
     refusal(conditions)
+}
+
+fn is_present(header: &str) -> Value {
+    json!({ "name": header, "present_match": true })
 }
 
 fn is_not(header: &str, value: &str) -> Value {

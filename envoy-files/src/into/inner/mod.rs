@@ -155,10 +155,8 @@ impl Listener {
         if level != Monitoring::Off && may_carry_for_logs(target) {
             monitoring::follow_chosen_clusters(&mut route_config, &mut carried);
         }
-        if loading == Loading::ByLds
-            && let Some(refusal) = carried.seal()
-        {
-            put_first(&mut route_config, &refusal);
+        if loading == Loading::ByLds {
+            put_first(&mut route_config, &carried.seal());
         }
 
         let mut value = parts::execute_listener()?;

@@ -47,8 +47,8 @@ pub(super) struct Routes<'r, 'a> {
     carried: &'r mut Carried,
     has_monitoring: bool,
     loading: Loading,
-    /// The names by which the copies in the current virtual host ask for their original.
-    asked_names: Vec<String>,
+    /// Whether each copied route gets a name, so that a draining listener says which one it chose.
+    names_all: bool,
     /// After which time outlier detection counts a call as a failure.
     pub(super) ejection: Ejection<'a>,
     /// The filters of the router and of clusters, which run in the internal listener too.
@@ -84,7 +84,7 @@ impl<'r, 'a> Routes<'r, 'a> {
             carried,
             has_monitoring: level != Monitoring::Off,
             loading,
-            asked_names: Vec::new(),
+            names_all: false,
             ejection,
             upstream_filters,
             changes: Vec::new(),
@@ -102,6 +102,9 @@ impl<'r, 'a> Routes<'r, 'a> {
         let Some(config) = self.target.gateway.route_config(self.target.manager) else {
             return json!({});
         };
+
+        self.names_all = self.loading == Loading::ByLds
+            && copied.iter().chain(blocked).any(|route| !self.is_judged_alike(route));
 
         let hosts = config.items("virtual_hosts");
         let is_used = |host: &Node<'_>| copied.iter().any(|route| route.host.path() == host.path());
@@ -145,6 +148,7 @@ impl<'r, 'a> Routes<'r, 'a> {
         blocked: &[Route<'_>],
     ) -> Vec<Value> {
         let mut copies = Vec::new();
+        let mut names = Vec::new();
         // A *gap* is a route of the user that gets no copy.
         let mut has_gap = false;
         let mut follows_gap = false;
@@ -164,6 +168,12 @@ impl<'r, 'a> Routes<'r, 'a> {
                 self.ejection.report(self.target, &route, &mut copy);
             }
             copies.push(copy);
+            if self.names_all {
+                names.push(self.name(&route));
+            }
+        }
+        if self.names_all {
+            copies.insert(0, draining::refuse_unknown_routes(&self.carried.route(), &names));
         }
 
         // The filter guards `/public/../v1/payments`. The first listener has authorised it as
@@ -176,15 +186,6 @@ impl<'r, 'a> Routes<'r, 'a> {
                 0,
                 json!({ "name": name, "match": conditions, "direct_response": { "status": 400 } }),
             );
-        }
-
-        let mut names = std::mem::take(&mut self.asked_names);
-        if self.loading == Loading::ByLds && !names.is_empty() {
-            let routes = host.items("routes");
-            names.extend(routes.iter().filter_map(|route| route.text("name")).map(str::to_owned));
-            names.sort();
-            names.dedup();
-            copies.insert(0, draining::refuse_unknown_routes(&self.carried.route(), &names));
         }
         copies
     }
@@ -288,22 +289,29 @@ impl<'r, 'a> Routes<'r, 'a> {
     fn conditions(&mut self, route: &Route<'_>) -> Value {
         let Some(conditions) = route.node.get("match") else { return json!({}) };
 
-        let (by_path, others): (Vec<_>, Vec<_>) =
-            conditions.fields().into_iter().partition(|(name, _)| BY_PATH.contains(&name.as_str()));
-        let are_judged_alike = others.iter().all(|(name, field)| {
-            name == "headers" && field.list().iter().all(|header| self.both_see_same(header))
-        });
-        if are_judged_alike {
+        if self.is_judged_alike(route) {
             return conditions.value().clone();
         }
 
+        self.refuse_shared_name(route);
+        let fields = conditions.fields().into_iter();
+        let by_path = fields.filter(|(name, _)| BY_PATH.contains(&name.as_str()));
         let mut copy: Map<String, Value> =
-            by_path.into_iter().map(|(name, field)| (name, field.value().clone())).collect();
-        let name = self.name(route);
-        let chosen = json!({ "name": self.carried.route(), "string_match": { "exact": name } });
-        self.asked_names.push(name);
+            by_path.map(|(name, field)| (name, field.value().clone())).collect();
+        let chosen =
+            json!({ "name": self.carried.route(), "string_match": { "exact": self.name(route) } });
         copy.insert("headers".to_owned(), json!([chosen]));
         copy.into()
+    }
+
+    /// Whether both listeners come to the same result for each condition of the route.
+    fn is_judged_alike(&self, route: &Route<'_>) -> bool {
+        let conditions = route.node.get("match").map(|node| node.fields()).unwrap_or_default();
+        conditions.iter().all(|(name, field)| {
+            BY_PATH.contains(&name.as_str())
+                || (name == "headers"
+                    && field.list().iter().all(|header| self.both_see_same(header)))
+        })
     }
 
     /// Whether both listeners see the same value of the header that this `condition` tests.
@@ -316,22 +324,30 @@ impl<'r, 'a> Routes<'r, 'a> {
         is_forwarded(&name) && !is_key && !filters::may_change(self.target.manager, &name)
     }
 
+    /// Adds an obstacle if another route has the name of this one.
+    fn refuse_shared_name(&mut self, route: &Route<'_>) {
+        let Some(name) = own_name(route).filter(|name| count_named(route, name) > 1) else {
+            return;
+        };
+
+        let what = format!(
+            "several routes are named `{name}`, so the internal listener cannot tell which was \
+             chosen"
+        );
+        let obstacle = Obstacle::new(&route.node, what).or_else("another `name` for this route");
+        self.obstacles.push(obstacle);
+    }
+
     /// The name of a route. One without a name gets one.
     fn name(&mut self, route: &Route<'_>) -> String {
-        let siblings = route.host.items("routes");
-        let count =
-            |name: &str| siblings.iter().filter(|route| route.text("name") == Some(name)).count();
-        if let Some(name) = route.node.text("name").filter(|name| !name.is_empty()) {
-            if count(name) > 1 {
-                let what = format!(
-                    "several routes are named `{name}`, so the internal listener cannot tell which \
-                     was chosen"
-                );
-                self.obstacles.push(
-                    Obstacle::new(&route.node, what).or_else("another `name` for this route"),
-                );
-            }
+        if let Some(name) = own_name(route) {
             return name.to_owned();
+        }
+        let path = route.node.path_of("name");
+        if let Some(Change { action: Action::Set(Value::String(given)), .. }) =
+            self.changes.iter().find(|change| change.path == path)
+        {
+            return given.clone();
         }
 
         // Under LDS, a name must mean the same route in the next version of the file.
@@ -345,10 +361,21 @@ impl<'r, 'a> Routes<'r, 'a> {
             self.changes.iter().any(|change| change.action == Action::Set(name.into()))
         };
         let mut names = (1..).map(|number: usize| format!("{start}{number}"));
-        let name = names.find(|name| count(name) == 0 && !is_given(name)).unwrap_or_default();
-        self.changes.push(Change::set(route.node.path_of("name"), name.as_str()));
+        let name =
+            names.find(|name| count_named(route, name) == 0 && !is_given(name)).unwrap_or_default();
+        self.changes.push(Change::set(path, name.as_str()));
         name
     }
+}
+
+fn own_name<'a>(route: &Route<'a>) -> Option<&'a str> {
+    route.node.text("name").filter(|name| !name.is_empty())
+}
+
+/// How many routes have this `name` in the virtual host of `route`.
+fn count_named(route: &Route<'_>, name: &str) -> usize {
+    let siblings = route.host.items("routes");
+    siblings.iter().filter(|sibling| sibling.text("name") == Some(name)).count()
 }
 
 /// Whether a request header would make the router repeat an execution, or end it.

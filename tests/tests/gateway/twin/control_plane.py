@@ -283,15 +283,19 @@ def problems_of_draining(site):
     """A connection that outlives its listener keeps its route, or is refused. It never gets another's."""
     site.action = {"cluster": "green"}
     carried = {"request_headers_to_add": [{"header": {"key": "x-address", "value": "%DOWNSTREAM_LOCAL_PORT%"}}]}
+    own, other, by_header = tenant_route("own"), tenant_route("other"), tenant_route("own")
+    del by_header["match"]["runtime_fraction"]
     steps = [
-        ([tenant_route("other"), tenant_route("own")], "own", (201, b"green /own/payouts")),
-        ([tenant_route("other"), tenant_route("own")], "none", (201, b"green /v1/payouts")),
-        ([tenant_route("other")], "own", (503, 0)),
-        ([tenant_route("other", **carried), tenant_route("own")], "own", (503, 0)),
+        ([own], [other, own], "own", (201, b"green /own/payouts")),
+        ([own], [other, own], "none", (201, b"green /v1/payouts")),
+        ([own], [other], "own", (503, 0)),
+        ([own], [], "own", (503, 0)),
+        ([own], [tenant_route("other", **carried), own], "own", (503, 0)),
+        ([other, by_header], [other, own], "own", (503, 0)),
     ]
     problems = []
-    for routes, tenant, expected in steps:
-        site.apply_routes([tenant_route("own")])
+    for old_routes, routes, tenant, expected in steps:
+        site.apply_routes(old_routes)
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", site.rig.port)) as connection:
             connection.request("GET", "/v1/probe")
             connection.getresponse().read()
@@ -301,7 +305,9 @@ def problems_of_draining(site):
             connection.request("POST", "/v1/payouts", "", {"x-call": call, "idempotency-key": call, "x-tenant": tenant})
             response = connection.getresponse()
             got = (response.status, response.read() if response.status == 201 else site.runs[call])
-        problems += [] if got == expected else [f"{got} for `{tenant}` under {routes}"]
+        retry = site.pay(call, x_tenant=tenant)
+        is_right = got == expected and retry.start == "201" and site.runs[call] == 1
+        problems += [] if is_right else [f"{got}, and then {retry} for `{tenant}` under {routes}"]
     site.apply_routes([])
     return problems
 
