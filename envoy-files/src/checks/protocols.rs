@@ -7,7 +7,6 @@
 use latchkey_core::config::{Execute, Match, OnUnmatched, PathMatch, Rule, Target};
 
 use super::{Case, Findings, Lint, executing};
-use crate::coverage::path_text;
 use crate::node::Node;
 use crate::read::{Filter, Route};
 
@@ -261,7 +260,10 @@ fn services<'a>(filter: &Filter<'a>) -> Vec<&'a str> {
 
 /// Whether a rule's `path` begins with the name of one of these gRPC `services`.
 fn is_of_service(path: &PathMatch, services: &[&str]) -> bool {
-    let text = path_text(path).replace(['\\', '*'], "");
+    let text = match path {
+        PathMatch::Prefix(path) | PathMatch::Exact(path) => path.clone(),
+        PathMatch::Regex(regex) => regex.pattern().replace('\\', ""),
+    };
     let first_segment = text.split('/').nth(1).unwrap_or_default();
     services.iter().any(|service| service.eq_ignore_ascii_case(first_segment))
 }

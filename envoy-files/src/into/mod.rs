@@ -14,8 +14,7 @@
 //! 3. `clusters`, `cors`, `filter`, `header`, `jwt`, `limits`, `replies` and `resources` each plan
 //!    one part.
 //! 4. `manager` plans a connection manager, and `listeners` the whole file.
-//! 5. `outdated` and `reloading` compare the old parts with the new ones.
-//! 6. `fit` makes the changes and judges the result. `remove` and `findings` build on it.
+//! 5. `fit/` makes the changes and judges the result. `remove` and `findings/` build on it.
 
 mod clusters;
 mod cors;
@@ -31,10 +30,8 @@ mod limits;
 mod listeners;
 mod manager;
 mod obstacles;
-mod outdated;
 mod plan;
 mod reach;
-mod reloading;
 mod remove;
 mod replies;
 mod request;

@@ -148,7 +148,7 @@ fn put_listener(gateway: &Gateway<'_>, listener: &InternalListener, plan: &mut P
     let mut old = all.iter().find(|old| old.text("name") == Some(&listener.name));
     if let Some(elsewhere) = old.take_if(|old| !old.path().starts_with(list)) {
         plan.change(Change::remove(elsewhere.path()));
-        plan.gains.insert("guarded requests that follow a new route without a restart");
+        plan.gains.insert("guarded requests that follow a new route while Envoy runs");
     }
     put(old, list, value, LISTENER_COMMENT, plan);
 }

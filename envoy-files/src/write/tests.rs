@@ -127,10 +127,11 @@ fn adds_tls_to_the_state_cluster() {
     assert!(text.contains(r#"san_type: IP_ADDRESS, matcher: { exact: "::1" }"#), "{text}");
 }
 
-/// The findings in a configuration of Envoy.
+/// The findings in a configuration of Envoy, apart from the note about a rule without a timeout.
 fn ids(text: &str) -> Vec<&'static str> {
     let document = Document { name: "envoy.yaml".to_owned(), text: text.to_owned() };
-    check(None, Some(&document)).unwrap().all().iter().map(|it| it.lint.id()).collect()
+    let found = check(None, Some(&document)).unwrap();
+    found.all().iter().map(|it| it.lint.id()).filter(|id| *id != "rule-timeout-missing").collect()
 }
 
 const CONFIG: &str = r#"{ "namespace": "prod",

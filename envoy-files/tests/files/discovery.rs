@@ -131,6 +131,29 @@ fn under_lds_the_copy_is_next_to_its_original_and_a_new_route_needs_no_restart()
 }
 
 #[test]
+fn under_lds_each_copied_route_needs_a_clear_name_once_one_is_chosen_by_name() {
+    let with_names = |names: [&str; 2]| {
+        let mut old = envoy();
+        let route = |name: &str, conditions: Value| json!({ "name": name, "match": conditions, "route": { "cluster": "payments" } });
+        *old.manager(0, "route_config.virtual_hosts.0.routes") = json!([
+            route("canary", json!({ "prefix": "/", "runtime_fraction": {} })),
+            route(names[0], json!({ "path": "/v1/payments" })),
+            route(names[1], json!({ "prefix": "/" })),
+        ]);
+        let (bootstrap, lds) = with_lds(old);
+        into(&bootstrap, &IntoRequest { resources: vec![lds], ..with_rules(RULES) })
+    };
+    for unclear in [["pay", "pay"], ["pay ", "other"]] {
+        assert!(ids(&refusals(with_names(unclear))).contains(&"execution-differs"));
+    }
+
+    let first = with_names(["", "other"]).unwrap();
+    let again =
+        run_with(&document("envoy.json", &first.text), &first.resources[0], with_rules(RULES));
+    assert_eq!(again.resources[0].text, first.resources[0].text);
+}
+
+#[test]
 fn a_copy_in_the_bootstrap_moves_to_its_original_with_a_restart() {
     let (old, old_lds) = with_lds(fitted(&rewriting(), &with_rules(RULES)));
     let new = run_with(&old, &old_lds, IntoRequest::default());

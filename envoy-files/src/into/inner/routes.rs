@@ -53,7 +53,7 @@ pub(super) struct Routes<'r, 'a> {
     pub(super) ejection: Ejection<'a>,
     /// The filters of the router and of clusters, which run in the internal listener too.
     upstream_filters: Vec<&'a str>,
-    /// The edits that name the user's routes, where a copy has to ask which route was chosen.
+    /// The edits that name the user's routes, where the internal listener must know which was chosen.
     pub(super) changes: Vec<Change>,
     /// Reasons to refuse the file.
     pub(super) obstacles: Vec<Obstacle>,
@@ -169,6 +169,7 @@ impl<'r, 'a> Routes<'r, 'a> {
             }
             copies.push(copy);
             if self.names_all {
+                self.refuse_unclear_name(&route);
                 names.push(self.name(&route));
             }
         }
@@ -196,7 +197,10 @@ impl<'r, 'a> Routes<'r, 'a> {
         // The first listener may give the route a name later on, which must not change its copy.
         let has_given_name =
             route.text("name").is_some_and(|name| name.starts_with(GIVEN_ROUTE_NAME));
-        if has_given_name && let Some(fields) = copy.as_object_mut() {
+        let may_get_name = self.names_all && route.text("name") == Some("");
+        if (has_given_name || may_get_name)
+            && let Some(fields) = copy.as_object_mut()
+        {
             fields.remove("name");
         }
 
@@ -293,7 +297,7 @@ impl<'r, 'a> Routes<'r, 'a> {
             return conditions.value().clone();
         }
 
-        self.refuse_shared_name(route);
+        self.refuse_unclear_name(route);
         let fields = conditions.fields().into_iter();
         let by_path = fields.filter(|(name, _)| BY_PATH.contains(&name.as_str()));
         let mut copy: Map<String, Value> =
@@ -324,16 +328,18 @@ impl<'r, 'a> Routes<'r, 'a> {
         is_forwarded(&name) && !is_key && !filters::may_change(self.target.manager, &name)
     }
 
-    /// Adds an obstacle if another route has the name of this one.
-    fn refuse_shared_name(&mut self, route: &Route<'_>) {
-        let Some(name) = own_name(route).filter(|name| count_named(route, name) > 1) else {
+    /// Adds an obstacle if a header with the route's name would not identify it.
+    fn refuse_unclear_name(&mut self, route: &Route<'_>) {
+        let Some(name) = own_name(route) else { return };
+        let why = if count_named(route, name) > 1 {
+            format!("several routes are named `{name}`")
+        } else if name.trim() != name {
+            format!("the route's name `{name}` begins or ends with a space")
+        } else {
             return;
         };
 
-        let what = format!(
-            "several routes are named `{name}`, so the internal listener cannot tell which was \
-             chosen"
-        );
+        let what = format!("{why}, so the internal listener cannot tell which was chosen");
         let obstacle = Obstacle::new(&route.node, what).or_else("another `name` for this route");
         self.obstacles.push(obstacle);
     }

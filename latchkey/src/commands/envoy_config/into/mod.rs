@@ -38,7 +38,7 @@ fn remove(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Out
 
     files.update(&new.text, &new.resources);
     ensure_printable(&files, arguments)?;
-    finish(&files, arguments, new.reasons, &restart(&files))
+    finish(&files, arguments, new.reasons, &first_load(&files))
 }
 
 fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output, String> {
@@ -108,10 +108,11 @@ fn next_step(files: &UsersFiles, new: &Fitted) -> String {
     }
 
     let start = if files.mentioned(&new.filter) { "" } else { "start `latchkey serve`. Then " };
-    format!("{start}{}", restart(files))
+    format!("{start}{}", first_load(files))
 }
 
-fn restart(files: &UsersFiles) -> String {
+/// The step for files that a running Envoy cannot take over.
+fn first_load(files: &UsersFiles) -> String {
     if files.changed_resources().next().is_none() {
         return RESTART.to_owned();
     }

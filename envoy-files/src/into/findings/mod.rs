@@ -5,12 +5,14 @@
 //! such a run in memory, and write nothing. A `Guard` is a Latchkey filter in the file, and a
 //! *gain* is an improvement that another run would bring.
 
+mod outdated;
+
 use latchkey_core::config::{Config, Execute, RuleMode};
 
+use self::outdated::outdated;
 use super::fit::fit;
 use super::inner::{Listener, Loading, Monitoring, ejection};
 use super::obstacles::Obstacle;
-use super::outdated::outdated;
 use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::request::{IntoError, IntoRequest};

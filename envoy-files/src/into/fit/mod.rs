@@ -1,8 +1,10 @@
 //! Runs `envoy-config --into`: applies the planned edits to the user's files, and runs
 //! `latchkey check` on the result.
 
+mod reloading;
+
+use self::reloading::can_reload;
 use super::listeners;
-use super::reloading::can_reload;
 use super::request::{Fitted, IntoError, IntoRequest};
 use super::rules::inherited::note_inherited;
 use crate::coverage::differences;

@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-use super::inner::{self, Listener, ejection};
-use super::plan::Target;
+use crate::into::inner::{self, Listener, ejection};
+use crate::into::plan::Target;
 use crate::node::Node;
 use crate::read::{CARRIERS_AFTER, CARRIERS_BEFORE, Inner};
 
