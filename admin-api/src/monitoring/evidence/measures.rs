@@ -118,16 +118,17 @@ fn last_fall(bad: &Series, good: &Series, onset_s: u64, now_s: u64) -> Option<u6
     })
 }
 
-/// Whether good requests fell by at least half as much as bad ones rose at `onset_s`. A bot adds
-/// bad requests, but takes no good ones away.
+/// Whether bad requests rose at `onset_s`, and good ones fell by at least half as much. A bot adds
+/// bad requests, but takes no good ones away. The night takes good ones away, but adds no bad ones.
 pub(super) fn takes_place_of(bad: &Series, good: &Series, onset_s: u64, now_s: u64) -> bool {
     let Some(change) = Comparison::around(onset_s, bad, good, now_s) else { return false };
 
     // The first bucket may be filled only in part.
     let whole_buckets = change.before.start + STEP_S..change.before.end;
     let usual_rate = good.rate(&change.before).max(good.rate(&whole_buckets));
-    let fall = usual_rate - good.rate(&change.after);
-    2.0 * fall >= change.bad_rate_after() - change.bad_rate_before()
+    let fall = usual_rate - good.rate(&before_night(good, &change.after));
+    let has_risen = change.bad_rate_before() == 0.0 || change.is_significant();
+    has_risen && 2.0 * fall >= change.bad_rate_after() - change.bad_rate_before()
 }
 
 /// The numbers of bad and good requests in some time.
@@ -289,15 +290,19 @@ pub(super) fn has_fallen(
     time: &Range<u64>,
     share: f64,
 ) -> bool {
-    // If enough requests have still come, judge only the time up to the last of them. They may have
-    // ended later only because of the night.
-    let going_on = time.start..good.end_before(time.end).saturating_sub(STEP_S);
-    let after = if good.sum(&going_on) >= ENOUGH { &going_on } else { time };
+    let after = &before_night(good, time);
     let mut ends = (after.start + STEP_S..=after.end).step_by(STEP_S as usize);
 
     was_regular(good, time.start)
         && good.rate(after) <= (1.0 - share) * good.rate(before)
         && ends.any(|end_s| good.is_surely_higher(before, &(after.start..end_s)))
+}
+
+/// The part of `time` in which to look for a fall. If enough `good` requests have still come, it
+/// ends with the last of them, because they may have ended later only because of the night.
+fn before_night(good: &Series, time: &Range<u64>) -> Range<u64> {
+    let going_on = time.start..good.end_before(time.end).saturating_sub(STEP_S);
+    if good.sum(&going_on) >= ENOUGH { going_on } else { time.clone() }
 }
 
 /// When bad requests began to have more than this `share` of all requests.
