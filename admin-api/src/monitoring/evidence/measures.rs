@@ -126,9 +126,10 @@ pub(super) fn takes_place_of(bad: &Series, good: &Series, onset_s: u64, now_s: u
     // The first bucket may be filled only in part.
     let whole_buckets = change.before.start + STEP_S..change.before.end;
     let usual_rate = good.rate(&change.before).max(good.rate(&whole_buckets));
-    let fall = usual_rate - good.rate(&before_night(good, &change.after));
+    let after = before_night(good, &change.after);
+    let fall = usual_rate - good.rate(&after);
     let has_risen = change.bad_rate_before() == 0.0 || change.is_significant();
-    has_risen && 2.0 * fall >= change.bad_rate_after() - change.bad_rate_before()
+    has_risen && 2.0 * fall >= bad.rate(&after) - change.bad_rate_before()
 }
 
 /// The numbers of bad and good requests in some time.

@@ -332,3 +332,14 @@ fn denied_successes_are_urgent_if_they_go_on_or_if_their_retries_fail_too() {
     assert_eq!(level(half_fails(), 120, 60), Some(Urgent));
     assert_eq!(level(half_fails(), 3, 60), None, "most failures have another cause");
 }
+
+#[test]
+fn declines_under_a_fixed_name_stay_urgent_when_a_partial_incident_becomes_total() {
+    let mut shop = Shop::default()
+        .with(0..30, "shop", 100, &[Succeeded])
+        .with(30..31, "shop", 60, &[Succeeded])
+        .with(30..31, "shop", 40, &[Statistic::Declined])
+        .with(31..36, "shop", 100, &[Statistic::Declined]);
+    shop.0.rules.get_mut("payments").unwrap().has_fixed_client = true;
+    assert_eq!(shop.level(36), Some(Urgent));
+}
