@@ -126,10 +126,17 @@ pub(super) fn takes_place_of(bad: &Series, good: &Series, onset_s: u64, now_s: u
     // The first bucket may be filled only in part.
     let whole_buckets = change.before.start + STEP_S..change.before.end;
     let usual_rate = good.rate(&change.before).max(good.rate(&whole_buckets));
-    let after = before_night(good, &change.after);
-    let fall = usual_rate - good.rate(&after);
-    let has_risen = change.bad_rate_before() == 0.0 || change.is_significant();
-    has_risen && 2.0 * fall >= bad.rate(&after) - change.bad_rate_before()
+
+    // If good requests held until they ended, that end may be the night, and does not count.
+    let has_fallen_early = has_fallen(good, &change.before, &change.after, FALLEN_SHARE);
+    let judged =
+        if has_fallen_early { change.after.clone() } else { before_night(good, &change.after) };
+    let fall = usual_rate - good.rate(&judged);
+
+    // A bot that comes in bursts may have had its only one in the onset's bucket.
+    let bad_rate = bad.rate(&judged).max(bad.rate(&(onset_s..judged.end)));
+    let added_rate = bad_rate - change.bad_rate_before();
+    change.are_bad_requests_new() && added_rate > 0.0 && 2.0 * fall >= added_rate
 }
 
 /// The numbers of bad and good requests in some time.
@@ -252,6 +259,14 @@ impl<'a> Comparison<'a> {
     /// Whether bad requests have risen by more than chance.
     fn is_significant(&self) -> bool {
         self.bad.is_surely_higher(&self.after, &self.before)
+    }
+
+    /// Whether bad requests did not come as often already. That looks back at least as long as
+    /// `after` lasts, because a slow bot may have had no request in `before`.
+    fn are_bad_requests_new(&self) -> bool {
+        let as_long_ago_s = self.onset_s.saturating_sub(self.after.end - self.after.start);
+        let earlier = as_long_ago_s.min(self.before.start)..self.onset_s;
+        self.bad.sum(&earlier) == 0 || self.bad.is_surely_higher(&self.after, &earlier)
     }
 
     fn has_doubled(&self) -> bool {

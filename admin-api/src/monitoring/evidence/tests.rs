@@ -76,6 +76,11 @@ impl Shop {
         self
     }
 
+    fn under_a_fixed_name(mut self) -> Self {
+        self.0.rules.get_mut("payments").unwrap().has_fixed_client = true;
+        self
+    }
+
     /// Only a join completes the clients.
     fn traffic(&self) -> Traffic {
         let mut traffic = Traffic::default();
@@ -335,11 +340,31 @@ fn denied_successes_are_urgent_if_they_go_on_or_if_their_retries_fail_too() {
 
 #[test]
 fn declines_under_a_fixed_name_stay_urgent_when_a_partial_incident_becomes_total() {
-    let mut shop = Shop::default()
-        .with(0..30, "shop", 100, &[Succeeded])
-        .with(30..31, "shop", 60, &[Succeeded])
-        .with(30..31, "shop", 40, &[Statistic::Declined])
-        .with(31..36, "shop", 100, &[Statistic::Declined]);
-    shop.0.rules.get_mut("payments").unwrap().has_fixed_client = true;
-    assert_eq!(shop.level(36), Some(Urgent));
+    for (first_declines, later_declines) in [(40, 100), (120, 30)] {
+        let shop = Shop::default()
+            .with(0..30, "shop", 100, &[Succeeded])
+            .with(30..31, "shop", 60, &[Succeeded])
+            .with(30..31, "shop", first_declines, &[Declined])
+            .with(31..36, "shop", later_declines, &[Declined]);
+        assert_eq!(shop.under_a_fixed_name().level(36), Some(Urgent), "{first_declines}");
+    }
+}
+
+#[test]
+fn a_bot_under_a_fixed_name_pages_nobody_when_customers_stop_for_the_night() {
+    // Customers stop in minute 120. Each bot has a first minute, a gap, and a size of its bursts.
+    for (bot, first_minute, gap_s, declines) in [
+        ("steady", 0, 10, 1),
+        ("slow", 0, 240, 1),
+        ("new in the evening", 118, 10, 20),
+        ("in bursts", 119, 120, 100),
+    ] {
+        let mut shop = healthy_until(120).under_a_fixed_name();
+        let client = shop.0.rules.get_mut("payments").unwrap().clients.get_mut("shop").unwrap();
+        let series = client.counts.entry(Declined).or_default();
+        for at_s in (START_S + 60 * first_minute..START_S + 60 * 240).step_by(gap_s) {
+            series.add(at_s, declines);
+        }
+        assert_ne!(shop.level(240), Some(Urgent), "{bot}");
+    }
 }
