@@ -5,10 +5,10 @@ use std::fmt::{Display, Write as _};
 
 use serde::Serialize;
 
+use crate::finding::route_list::RouteList;
 use crate::finding::{Finding, Findings, Fix, Place};
 use crate::input::InputError;
 use crate::lint::{Lint, Severity};
-use crate::route_list::RouteList;
 
 /// The exit code if a file is invalid, or cannot be read or written.
 pub const EXIT_UNUSABLE: u8 = 2;

@@ -10,8 +10,8 @@ use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
 
 use super::listener::{Listener, Probed, Request, RouteVerdict};
 use super::{has_path, host_text, path_text};
+use crate::finding::route_list::{Coverage, ListedRoute, ListedRule};
 use crate::read::Gateway;
-use crate::route_list::{Coverage, ListedRoute, ListedRule};
 
 pub(super) fn routes(gateway: &Gateway<'_>, listener: &Listener<'_>) -> Vec<ListedRoute> {
     let listed = |probed: &Probed<'_>| {

@@ -17,9 +17,9 @@ use latchkey_core::config::{Host, Match, PathMatch, Rule};
 
 use crate::change::Version;
 use crate::finding::Findings;
+use crate::finding::route_list::RouteList;
 use crate::lint::Lint;
 use crate::read::Gateway;
-use crate::route_list::RouteList;
 use budget::Budget;
 use listener::{Listener, Request};
 

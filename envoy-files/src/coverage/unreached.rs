@@ -13,9 +13,9 @@ use super::upstream::Rewrite;
 use super::{has_path, host_text, path_text};
 use crate::change::Version;
 use crate::finding::Findings;
+use crate::finding::route_list::Coverage;
 use crate::lint::Lint;
 use crate::read::{Gateway, RULE};
-use crate::route_list::Coverage;
 use crate::rules::covers;
 
 /// A route that sends the unguarded path `from` to its service as `to`.

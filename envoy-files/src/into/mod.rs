@@ -38,7 +38,9 @@ mod request;
 mod resources;
 mod rules;
 
-pub(crate) use findings::{check, has_exact_copy, has_rules, note_chosen_timeouts, rules_outdated};
+pub(crate) use findings::{
+    RulesCopy, check, compare_rules, has_exact_copy, note_chosen_timeouts, rules_outdated,
+};
 pub use fit::into;
 pub use remove::remove;
 pub use request::{Fitted, IntoError, IntoRequest, Removed};

@@ -115,7 +115,7 @@ impl DequeuedItem {
 
         if !self.item.matches_version(stored.version) {
             // Another request has taken the key.
-            let queued = self.item.label.as_ref().and_then(|label| name_from(&label.history));
+            let queued = self.item.label.as_ref().and_then(|label| name_from(&label.index_entry));
             let current = label::history_name(&stored.record.subject).map(Name);
             return if queued == current { Eviction::Nothing } else { Eviction::OnlyFromLabel };
         }
@@ -138,7 +138,7 @@ impl DequeuedItem {
         }
 
         Some(DroppedKey {
-            history: name_from(&label.history)?,
+            history: name_from(&label.index_entry)?,
             identity: Identity(self.name.0),
             last_seen: Seen { fence: Fence(label.fence), revision: label.revision },
         })

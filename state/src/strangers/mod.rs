@@ -123,7 +123,7 @@ impl Strangers {
         let Some(limits) = record.terms.strangers else { return };
 
         let label = label::history_name(&record.subject).map(|history| ItemLabel {
-            history: history.to_vec(),
+            index_entry: history.to_vec(),
             fence: record.fence.0,
             revision: record.revision,
             // Only a refused request surely had no effect, so its label need not remember it.
@@ -172,7 +172,7 @@ impl Strangers {
         // Allow three times the key limit: that limit applies to each of three kinds of
         // unauthenticated keys, and the pointers of all kinds share one eviction queue.
         let items_max = 3 * limits.keys_max;
-        let id = QueueId::of(&claim.subject, Queue::Placeholders);
+        let id = QueueId::of(&claim.subject, Queue::Pointers);
         self.lock().add(id, items_max, item);
     }
 

@@ -4,6 +4,9 @@
 //! Anyone can post a forged webhook. So servers queue these keys, and delete the oldest ones when a
 //! rule's queue is over its limit. All servers share the queues, which are in the store.
 //!
+//! Such a sender's claim can also store a *pointer*. After a rule has changed, a key has a previous
+//! name too, and a pointer under that name leads to the key's record. Pointers have their own queue.
+//!
 //! A store entry holds a batch of items. Its storage name is the queue's id, the time and a random
 //! number, so the store lists one queue's entries in the order in which they were written.
 //!
@@ -37,8 +40,7 @@ const ID_BYTES: usize = 16;
 pub(super) enum Queue {
     /// The records of one kind of unconfirmed key: refused, failed or held.
     Keys(Leftover),
-    /// The pointers that claims have stored under their keys' other names.
-    Placeholders,
+    Pointers,
 }
 
 /// Identifies an eviction queue. The names of the queue's entries in the store begin with these
@@ -73,8 +75,8 @@ pub(super) struct Item {
     /// queue is.
     #[prost(uint64, tag = "3")]
     pub(super) droppable_from_us: u64,
-    /// After this time the item leaves the eviction queue, even if the queue is within its size
-    /// limit.
+    /// When the record or pointer expires. It is then evicted, even if the queue is within its
+    /// size limit.
     #[prost(uint64, tag = "4")]
     pub(super) due_at_us: u64,
     /// If the queued item is a key pointer, the identities of the keys that need it. Empty if it is
@@ -93,8 +95,8 @@ pub(super) struct Item {
 pub(super) struct ItemLabel {
     /// The name of the store entry that lists the keys with this key's label.
     #[prost(bytes = "vec", tag = "1")]
-    pub(super) history: Vec<u8>,
-    /// With `revision`, says which state of the key's record was queued.
+    pub(super) index_entry: Vec<u8>,
+    /// The index does not know records' versions. It names a key's state by `fence` and `revision`.
     #[prost(uint64, tag = "2")]
     pub(super) fence: u64,
     #[prost(uint64, tag = "3")]
@@ -118,7 +120,7 @@ impl QueueId {
         let queue = match queue {
             Queue::Keys(leftover) => leftover.name(),
             // This word is part of the stored names, so it must not change.
-            Queue::Placeholders => "marks",
+            Queue::Pointers => "marks",
         };
         let parts = [subject.namespace.as_str(), subject.rule.as_str(), queue];
         Self::of_entry(Name(framed_digest(parts.map(str::as_bytes))))
@@ -178,7 +180,8 @@ impl Strangers {
         batch: &mut Batch,
     ) -> Result<(), StoreError> {
         let written_at = self.side_data.moment().now;
-        // 0 is for the cursor before a queue's entries. The upper half leaves room to count up.
+        // `read_queue` starts after the number 0, so no entry may have it.
+        // The upper half leaves room to count up.
         let mut number = fastrand::u64(1..u64::MAX / 2);
 
         while !batch.items.is_empty() {
@@ -187,6 +190,7 @@ impl Strangers {
             let write = self.queue_write(id.entry_name(written_at, number), None, &part);
 
             let (_, swapped) = self.side_data.swap_one(Collection::Strangers, write).await?;
+            // The name is new, so a conflict means that this same write has already arrived.
             if swapped == Swapped::Void {
                 return Err(StoreError::void_write());
             }
@@ -197,8 +201,8 @@ impl Strangers {
         Ok(())
     }
 
-    /// Rewrites entries of an eviction queue. Returns for each whether it did: another server may
-    /// have been first.
+    /// Rewrites entries of an eviction queue, and deletes the empty ones. Returns for each whether
+    /// it did: another server may have been first.
     pub(super) async fn replace_batches(
         &self,
         entries: &[StoredBatch],

@@ -86,8 +86,16 @@ pub(crate) fn has_exact_copy(source: &Source, config: &Config) -> bool {
     configs(&source.clone()).iter().all(|embedded| embedded == config)
 }
 
-/// Whether `--into` has brought `rules` into the file. `None` if it refuses the file.
-pub(crate) fn has_rules(source: &Source, rules: &Document) -> Option<bool> {
+/// How the rules in Envoy's file compare with the user's file of rules.
+pub(crate) enum RulesCopy {
+    /// They are the same, apart from the fields that `--into` fills in.
+    Current,
+    Outdated,
+    /// `--into` refuses Envoy's file, so they cannot be compared.
+    Unknown,
+}
+
+pub(crate) fn compare_rules(source: &Source, rules: &Document) -> RulesCopy {
     // Both sides pass `--into`, so a field that an earlier release did not fill in is no
     // difference.
     let configs_with = |rules: Option<Document>| {
@@ -95,8 +103,9 @@ pub(crate) fn has_rules(source: &Source, rules: &Document) -> Option<bool> {
         let (_, new) = fit(&copy, &copy, &IntoRequest { rules, ..IntoRequest::default() }).ok()?;
         Some(configs(&new))
     };
-    let present = configs_with(None)?;
-    Some(configs_with(Some(rules.clone())) == Some(present))
+    let Some(present) = configs_with(None) else { return RulesCopy::Unknown };
+    let is_current = configs_with(Some(rules.clone())) == Some(present);
+    if is_current { RulesCopy::Current } else { RulesCopy::Outdated }
 }
 
 fn configs(source: &Source) -> Vec<Config> {

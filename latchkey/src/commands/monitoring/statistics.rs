@@ -107,43 +107,23 @@ pub(super) fn print_period(minutes: u64) {
 
 /// What rules in observe mode would have done, if there are any.
 fn print_observed(wholes: &[Whole]) {
-    let mut heads = vec![
-        "RULE",
-        "CLIENT",
-        "OBSERVED",
-        "RAN TWICE",
-        "PREVENTABLE",
-        "LIKE RETRIES",
-        "WOULD REJECT",
-        "WOULD BLOCK",
-        "ENVOY RETRIED",
+    let mut columns: Vec<Column> = vec![
+        ("OBSERVED", |row| row.sums.observed.requests.to_string()),
+        ("RAN TWICE", |row| row.sums.observed.ran_twice().to_string()),
+        ("PREVENTABLE", |row| row.sums.observed.prevented.to_string()),
+        ("LIKE RETRIES", |row| row.sums.observed.alike.to_string()),
+        ("WOULD REJECT", |row| row.sums.observed.would_reject().to_string()),
+        ("WOULD BLOCK", |row| row.sums.observed.blocked.to_string()),
+        ("ENVOY RETRIED", |row| row.sums.observed.resent.to_string()),
     ];
-    // Only rules with `once_per` know orders. For other rules, a 0 would promise too much.
-    let has_orders = wholes.iter().any(|whole| whole.sums.observed.orders_paid_twice > 0);
-    if has_orders {
-        heads.push("ORDERS PAID TWICE");
+    // Only rules with `once_per` count this. Under other rules, a 0 would read as "none".
+    if wholes.iter().any(|whole| whole.sums.observed.orders_paid_twice > 0) {
+        columns.push(("ORDERS PAID TWICE", |row| row.sums.observed.orders_paid_twice.to_string()));
     }
 
-    let mut table = Table::new(&heads);
     let observing: Vec<_> =
         wholes.iter().filter(|whole| whole.sums.observed.requests > 0).collect();
-    for Whole { rule, client, sums: Sums { observed, .. }, .. } in &observing {
-        let numbers = [
-            observed.requests,
-            observed.ran_twice(),
-            observed.prevented,
-            observed.alike,
-            observed.would_reject(),
-            observed.blocked,
-            observed.resent,
-        ];
-        let mut cells = vec![rule.clone(), client.clone()];
-        cells.extend(numbers.map(|number| number.to_string()));
-        if has_orders {
-            cells.push(observed.orders_paid_twice.to_string());
-        }
-        table.add(cells);
-    }
+    let table = table_of(observing.iter().copied(), &columns, "");
     if !observing.is_empty() {
         print(&format!("\nObserve mode\n{}", table.lines()));
     }
@@ -181,61 +161,55 @@ fn outcome_table(wholes: &[Whole], unnamed: &str) -> Table {
     table
 }
 
-/// The server's own sums, for pipes. Scripts find columns by their headings.
+/// A column's heading, and its cell for one rule or client.
+type Column = (&'static str, fn(&Whole) -> String);
+
+/// The server's own sums, for pipes. Scripts find columns by their headings, so those must stay.
+const SUM_COLUMNS: [Column; 14] = [
+    // The server counts claims at once. Gateways report their answers some seconds later, but
+    // also those to requests that they have rejected without a claim.
+    ("REQUESTS", |row| row.requests.max(row.sums.outcomes().total()).to_string()),
+    ("FIRST", |row| row.sums.first_executions.to_string()),
+    ("AGAIN", |row| row.sums.re_executions.to_string()),
+    ("REPLAYS", |row| share(row.sums.replays, row.replay_rate)),
+    ("CONFLICTS", |row| share(row.sums.conflicts, row.sums.conflicts as f64 / row.requests as f64)),
+    ("MISMATCHES", |row| row.sums.mismatches.to_string()),
+    ("REFUSED", |row| row.sums.refused().to_string()),
+    ("FAILURES", |row| row.sums.failures.to_string()),
+    ("UNKEYED", |row| row.sums.unkeyed.to_string()),
+    ("STATE", |row| row.sums.state_failures.to_string()),
+    ("CLAIM P50", |row| claim_latency(row, row.claim_p50_ms)),
+    ("CLAIM P99", |row| claim_latency(row, row.claim_p99_ms)),
+    ("UPSTREAM ERRORS", |row| row.sums.failed().to_string()),
+    ("FOUND RUNNING", |row| found_running(&row.sums)),
+];
+
 fn sum_table(wholes: &[Whole], unnamed: &str) -> Table {
-    let mut table = Table::new(&[
-        "RULE",
-        "CLIENT",
-        "REQUESTS",
-        "FIRST",
-        "AGAIN",
-        "REPLAYS",
-        "CONFLICTS",
-        "MISMATCHES",
-        "REFUSED",
-        "FAILURES",
-        "UNKEYED",
-        "STATE",
-        "CLAIM P50",
-        "CLAIM P99",
-        "UPSTREAM ERRORS",
-        "FOUND RUNNING",
-    ]);
+    // Servers up to 0.6.0 counted all failed attempts in a row without a rule. Leave that row out
+    // unless it has requests too.
+    let is_shown = |row: &&Whole| {
+        !row.rule.is_empty() || row.requests + row.sums.unkeyed + row.sums.state_failures > 0
+    };
+    table_of(wholes.iter().filter(is_shown), &SUM_COLUMNS, unnamed)
+}
 
-    for whole in wholes {
-        // Servers up to 0.6.0 counted failures under no rule. Leave out a row without a rule that
-        // has nothing else.
-        if whole.rule.is_empty()
-            && whole.requests + whole.sums.unkeyed + whole.sums.state_failures == 0
-        {
-            continue;
-        }
+/// A table with the rule, the client and these `columns`. `unnamed` stands for an empty rule.
+fn table_of<'a>(rows: impl Iterator<Item = &'a Whole>, columns: &[Column], unnamed: &str) -> Table {
+    let mut headings = vec!["RULE", "CLIENT"];
+    headings.extend(columns.iter().map(|(heading, _)| *heading));
 
-        let Sums { first_executions, re_executions, mismatches, failures, .. } = whole.sums;
-        table.add([
-            if whole.rule.is_empty() { unnamed.to_owned() } else { whole.rule.clone() },
-            whole.client.clone(),
-            // Only gateways count what they reject alone, and they report it some seconds later.
-            whole.requests.max(whole.sums.outcomes().total()).to_string(),
-            first_executions.to_string(),
-            re_executions.to_string(),
-            share(whole.sums.replays, whole.replay_rate),
-            share(whole.sums.conflicts, whole.sums.conflicts as f64 / whole.requests as f64),
-            mismatches.to_string(),
-            whole.sums.refused().to_string(),
-            failures.to_string(),
-            whole.sums.unkeyed.to_string(),
-            whole.sums.state_failures.to_string(),
-            claim_latency(whole, whole.claim_p50_ms),
-            claim_latency(whole, whole.claim_p99_ms),
-            whole.sums.failed().to_string(),
-            found_running(&whole.sums),
-        ]);
+    let mut table = Table::new(&headings);
+    for row in rows {
+        let rule = if row.rule.is_empty() { unnamed } else { &row.rule };
+        let mut cells = vec![rule.to_owned(), row.client.clone()];
+        cells.extend(columns.iter().map(|(_, cell)| cell(row)));
+        table.add(cells);
     }
     table
 }
 
-/// The conflicts, and the conflict rate.
+/// The requests that found their key running, and their share. Unlike `CONFLICTS`, that includes
+/// those that then waited for its response.
 pub(super) fn found_running(sums: &Sums) -> String {
     share(sums.all_conflicts(), sums.conflict_rate())
 }

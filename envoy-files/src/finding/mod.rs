@@ -1,12 +1,14 @@
 //! The results of `latchkey check`. A `Finding` is one problem in a configuration, with its file,
 //! line and fix.
 
+pub(crate) mod route_list;
+
 use std::fmt;
 
 use serde::Serialize;
 
+use self::route_list::RouteList;
 use crate::lint::{Lint, Severity};
-use crate::route_list::RouteList;
 
 /// Where a finding is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -1,0 +1,118 @@
+//! Changes a claim as the server asks. If the server finds a key's record under a previous name, or
+//! with a fingerprint in another format, it cannot compare the two. It then replies with a
+//! *detour*, and the filter claims again.
+//!
+//! The *first format* of fingerprints is that of Latchkey's first release.
+
+use latchkey_core::config::plain_host;
+use latchkey_core::fingerprint::Secret;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Claim, Detour};
+
+use super::Digests;
+use crate::request::Send;
+
+/// Latchkey's first version stored no checksum of its recipe, so its records have 0 in that place.
+const FIRST_VERSION_RECIPE: u32 = 0;
+
+impl Digests {
+    /// Changes `claim` as the server's reply asks, and computes its candidates again. Returns the
+    /// digest of the storage name to claim next, or `None` if the change is impossible.
+    pub(crate) fn apply_detour(
+        &mut self,
+        detour: Detour,
+        claim: &mut Claim,
+        send: &Send,
+        secrets: &[Secret],
+    ) -> Option<Identity> {
+        match detour {
+            // The key is already stored with this order, or with none, so claim it there.
+            Detour::Order(order) => {
+                for subject in claim.previous.iter_mut().chain([&mut claim.subject]) {
+                    subject.order = order;
+                }
+                // Exempt orders from the limit on unauthenticated keys, so that a flood of such
+                // keys cannot evict an order.
+                claim.terms.strangers = None;
+            }
+            Detour::Name(index) | Detour::OrderName { index, .. } => {
+                self.switch_to_previous_name(index, claim)?;
+            }
+            // The request may follow a redirect. The caller adds what the server needs to tell that,
+            // and the fingerprints stay.
+            Detour::Deliveries => {}
+            Detour::FirstFraming => self.rehash_in_first_format(&claim.subject.host, send)?,
+            // If `host` is really another host, the fingerprints stay, and the server then answers
+            // that the key was reused.
+            Detour::Host(host) => {
+                self.rehash_for_host(&host);
+                claim.subject.host = host;
+            }
+        }
+
+        let identity = Identity::of(&claim.subject);
+        claim.candidates = self.candidates(&claim.subject, identity, secrets);
+        Some(identity)
+    }
+
+    /// Swaps the claim's storage name with its previous name at `index`. `None` if there is no
+    /// such name.
+    fn switch_to_previous_name(&mut self, index: usize, claim: &mut Claim) -> Option<()> {
+        let (current_digests, previous_digests) = self.by_name.split_first_mut()?;
+        let previous_subject = claim.previous.get_mut(index)?;
+
+        std::mem::swap(current_digests, previous_digests.get_mut(index)?);
+        previous_subject.host.clone_from(&claim.subject.host);
+        std::mem::swap(&mut claim.subject, previous_subject);
+        Some(())
+    }
+
+    /// Computes the digests again in the format of Latchkey's first version. `None` if that is
+    /// impossible, as without the body.
+    fn rehash_in_first_format(&mut self, claimed_host: &str, send: &Send) -> Option<()> {
+        let body = match send {
+            Send::Detached { body, .. } => body,
+            Send::Attached { .. } => self.body.as_ref()?,
+        };
+        let claimed_host = claimed_host.as_bytes();
+        // Keep the claim's spelling of the host only if it names the request's own host.
+        let host = if plain_host(claimed_host) == self.host { claimed_host } else { &self.host };
+
+        for digest in self.digests.iter_mut().filter(|digest| digest.framed.has_changed()) {
+            digest.value = digest.framed.as_at_first(body)?.digest(host);
+            digest.recipe = FIRST_VERSION_RECIPE;
+            // `framed` has the current format, so a later change of the host must not use it.
+            digest.can_rehash = false;
+        }
+        Some(())
+    }
+
+    /// Computes the digests again for a spelling of the host. An empty `host` is the plain
+    /// spelling.
+    fn rehash_for_host(&mut self, host: &str) {
+        let spelling = if host.is_empty() { &self.host } else { host.as_bytes() };
+        // Accept only another spelling of the request's own host. A different host makes a
+        // different request.
+        if plain_host(spelling) != self.host {
+            return;
+        }
+
+        for digest in self.digests.iter_mut().filter(|digest| digest.can_rehash) {
+            digest.value = digest.framed.digest(spelling);
+        }
+    }
+
+    /// Removes the key's previous storage name at `index` from `claim`. `None` if there is no such
+    /// name.
+    pub(crate) fn drop_previous(&mut self, index: usize, claim: &mut Claim) -> Option<()> {
+        // `by_name` has the current name before the previous ones.
+        let name_index = index.checked_add(1)?;
+        if name_index >= self.by_name.len() || index >= claim.previous.len() {
+            return None;
+        }
+
+        claim.previous.remove(index);
+        self.by_name.remove(name_index);
+        Some(())
+    }
+}

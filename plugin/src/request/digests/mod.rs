@@ -1,0 +1,185 @@
+//! Hashes a request into *fingerprints*, which show the server whether a retry is the same request.
+//!
+//! A key's record may have been stored under older settings, also under another name. So a request
+//! is hashed in each way that it may have been hashed then ([`recipes`]), and its claim lists the
+//! results as *candidates*. The hashes stay in memory until the server has replied, because it can
+//! ask for a changed claim ([`detour`]).
+
+mod detour;
+mod recipes;
+
+use latchkey_core::config::{Execute, Part, Rule, normalized_path, plain_host};
+use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::Subject;
+use latchkey_core::request::{cookies, find_key};
+use latchkey_core::wire::CLAIM_CANDIDATES_MAX;
+
+use self::recipes::Recipes;
+
+/// The largest request whose fingerprint is recomputed if the key's record has another spelling of
+/// the request's host name. Kept small, because one callback may rehash a whole batch of requests.
+const FRAMED_BYTES_MAX: usize = 16 * 1024;
+
+/// The largest request body that is copied when Envoy's router sends the request (attached mode).
+/// The copy is needed to compute a fingerprint in the format of Latchkey's first version.
+const COPIED_BYTES_MAX: usize = 64 * 1024;
+
+/// The hashes of a request's content, from which its fingerprints are computed.
+#[derive(Debug)]
+pub struct Digests {
+    /// One digest for each way of computing the fingerprint (recipe).
+    digests: Vec<Digest>,
+    /// The indexes into `digests` for each name under which the key may be stored: the current name
+    /// first, and then those from before the rule changed.
+    by_name: Vec<Vec<usize>>,
+    /// The request's host in its plain spelling: in lower case, and without a port.
+    host: Vec<u8>,
+    /// A copy of the body if Envoy's router sends the request (attached mode). Needed if the key's
+    /// record has a fingerprint in the format of Latchkey's first version.
+    body: Option<Vec<u8>>,
+    /// The `Cookie` header of a session's request. It is hashed only if the request has to wait.
+    cookies: Vec<u8>,
+}
+
+#[derive(Debug)]
+struct Digest {
+    /// The recipe's checksum.
+    recipe: u32,
+    value: RequestDigest,
+    /// The input of the hash (the request's parts), kept to hash it again for another host or
+    /// format.
+    framed: Framed,
+    /// Whether `framed` can still compute the digest for another spelling of the host.
+    can_rehash: bool,
+}
+
+impl Digest {
+    fn new(recipe: &Recipe, mut framed: Framed, host: &[u8]) -> Self {
+        let value = framed.digest(host);
+        let can_rehash = framed.size() <= FRAMED_BYTES_MAX;
+        if !can_rehash {
+            framed.drop_body();
+        }
+        Self { recipe: recipe.checksum(), value, framed, can_rehash }
+    }
+}
+
+impl Digests {
+    /// Hashes `request`. `names` has the fingerprint settings for each name under which the key may
+    /// be stored: the current name first, and then those from before the rule changed.
+    pub(super) fn new(request: &Parts<'_>, names: &[Vec<&Recipe>], rule: &Rule) -> Self {
+        let Recipes { distinct: recipes, mut by_name } = Recipes::new(request, names, rule);
+
+        let mut frames = Recipe::frame_all(&recipes, request);
+        // Also hash the normalised path, because Envoy may have normalised that of the first
+        // attempt: every Envoy configuration that 0.3.0 generated did so.
+        if let Some(path) = normalized_path(request.path) {
+            frames.extend(Recipe::frame_all(&recipes, &Parts { path: &path, ..*request }));
+            add_second_round(&mut by_name, recipes.len());
+        }
+
+        // `frames` has one entry for each recipe, and then perhaps another round for the normalised
+        // path.
+        let digests: Vec<_> = recipes
+            .iter()
+            .cycle()
+            .zip(frames)
+            .map(|(recipe, framed)| Digest::new(recipe, framed, request.authority))
+            .collect();
+
+        let body = copy_body_if_needed(request.body, &digests, rule);
+        Self { digests, by_name, host: plain_host(request.authority), body, cookies: Vec::new() }
+    }
+
+    /// Hashes a `request` under `one_at_a_time`, which locks a customer's login session in place of
+    /// a key. `part` says where the request has that session, such as a cookie.
+    pub(super) fn of_session(request: &Parts<'_>, part: &Part, rule: &Rule) -> Self {
+        let lookup = find_key::Request {
+            headers: request.headers,
+            body: request.body,
+            matches: &rule.matches,
+        };
+
+        // The fingerprint also covers the headers that identify the caller.
+        let identifying = lookup.identifying_headers(part);
+        let stricter: Vec<_> =
+            rule.fingerprints.iter().map(|recipe| recipe.with_headers(&identifying)).collect();
+        let recipes = stricter
+            .iter()
+            .zip(&rule.fingerprints)
+            .map(|(stricter, configured)| stricter.as_ref().unwrap_or(configured));
+
+        Self { cookies: lookup.cookies(), ..Self::new(request, &[recipes.collect()], rule) }
+    }
+
+    /// Adds the request's cookies to its `session`, so that the server can tell whether they are
+    /// stale.
+    pub(crate) fn add_cookies(&self, session: &mut Subject, secrets: &[Secret]) {
+        if !self.cookies.is_empty() {
+            session.session.get_or_insert_default().cookies =
+                cookies::carried(&self.cookies, secrets);
+        }
+    }
+
+    /// The request's possible fingerprints and upstream keys, one for each fingerprint
+    /// configuration and secret. `identity` is the digest under which the record of `subject` is
+    /// stored.
+    pub(super) fn candidates(
+        &self,
+        subject: &Subject,
+        identity: Identity,
+        secrets: &[Secret],
+    ) -> Vec<Candidate> {
+        // Derive the idempotency key for the upstream from the client's key and not from the order,
+        // so that enabling `once_per` does not change the derived key.
+        let key_identity = if subject.order.is_some() {
+            Identity::of_key(subject).unwrap_or(identity)
+        } else {
+            identity
+        };
+        let Some(current_indexes) = self.by_name.first() else { return Vec::new() };
+
+        let mut candidates = Vec::new();
+        for digest in current_indexes.iter().filter_map(|index| self.digests.get(*index)) {
+            for secret in secrets {
+                if candidates.len() == CLAIM_CANDIDATES_MAX {
+                    return candidates;
+                }
+                let candidate = secret.candidate(&key_identity, &digest.value);
+                candidates.push(Candidate { recipe: digest.recipe, ..candidate });
+            }
+        }
+        candidates
+    }
+
+    /// The memory that the digests and the copied body use, in bytes.
+    pub(super) fn size(&self) -> usize {
+        let mut bytes = self.body.as_ref().map_or(0, Vec::len);
+        for digest in &self.digests {
+            bytes = bytes.saturating_add(digest.framed.size());
+        }
+        bytes.saturating_add(self.cookies.len())
+    }
+}
+
+/// A copy of `body`, if it may have to be hashed again in the format of Latchkey's first version.
+/// Only attached mode needs the copy, because there only Envoy keeps the body.
+fn copy_body_if_needed(body: &[u8], digests: &[Digest], rule: &Rule) -> Option<Vec<u8>> {
+    if rule.execute != Execute::Attached || body.len() > COPIED_BYTES_MAX {
+        return None;
+    }
+
+    let differs_in_first_format = digests.iter().any(|digest| digest.framed.has_changed());
+    if differs_in_first_format { Some(body.to_vec()) } else { None }
+}
+
+/// Extends each name's indexes to a second round of digests, which follows the `round_length`
+/// digests of the first. With three recipes, `[0, 2]` becomes `[0, 2, 3, 5]`.
+fn add_second_round(by_name: &mut [Vec<usize>], round_length: usize) {
+    for indexes in by_name {
+        let second: Vec<_> =
+            indexes.iter().map(|index| index.saturating_add(round_length)).collect();
+        indexes.extend(second);
+    }
+}
