@@ -232,6 +232,11 @@ lints! {
         "The profile or source lets requests without a key pass unguarded, so their retries run \
          again."
         => "Set `key.required` to `true`. If requests without a key may pass, set it to `false`.";
+    ConflictChoiceMissing = ("conflict-choice-missing", Note):
+        "By default, a retry gets 409 at once while the first request still runs. Many client \
+         libraries then give up, and report a failure although the request succeeds."
+        => "Let retries wait for the result, with `\"on_conflict\": { \"wait\": {} }`. If your \
+            clients expect the 409, write `reject` in place of `wait`.";
     EndpointCheck = ("endpoint-check", Note):
         "Senders check an endpoint before they deliver events to it. If the check fails, you \
          cannot register the endpoint."

@@ -1,5 +1,6 @@
 """Gives a test the blocks of a page. `inventory.py` looks for these calls, so write their arguments as literals."""
 
+import json
 from pathlib import Path
 
 from page import Block, read_parts
@@ -28,3 +29,9 @@ def inline(page: str, code: str) -> str:
     """Returns `code`, which must stand between backticks in the page's text."""
     assert f"`{code}`" in (ROOT / page).read_text(), f"{page} no longer has `{code}`"
     return code
+
+
+def guide_rule(**fields: object) -> dict[str, object]:
+    """The rule that "Go live" recommends, with these fields in place of its own. It enforces."""
+    [rule] = json.loads(snippet("docs/envoy.md", "1. Write a rule", "json"))["rules"]
+    return {**rule, **fields}

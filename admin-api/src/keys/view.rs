@@ -198,6 +198,7 @@ impl<'a> View<'a> {
             frees_itself_at_us: record.has_unseen_end(now).then(|| record.session_ends_at().0),
             request: subject.request.clone(),
             request_id: subject.request_id.clone(),
+            compares_credential: subject.compares_credential,
             headline: Some(headline::of_record(record, self.moment).into()),
             state: self.state(record).into(),
             cause: self.cause(record).map(Into::into),

@@ -1,5 +1,5 @@
-//! Fills in a rule's defaults: those of its API `profile`, its webhook `source`, `once_per` and
-//! `one_at_a_time`.
+//! Fills in a rule's defaults: those of its API `profile`, its webhook `source`, `once_per`,
+//! `one_at_a_time` and a fixed client.
 //!
 //! The functions get a rule twice. `rule` is the parsed form, which they only read. `written` is
 //! the user's JSON, which shows what the user left out, and gets the defaults. The caller then
@@ -8,7 +8,7 @@
 use serde_json::{Value, json};
 
 use super::profile::merge;
-use super::{OnStateFailure, Part, Source, raw};
+use super::{OnStateFailure, Part, Profile, Source, raw};
 use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, WAIT_MAX_MS};
 
 /// Orders are kept for 30 days by default, because a customer can come back to an old checkout page
@@ -26,6 +26,7 @@ pub(super) fn applies_to(rule: &raw::Rule) -> bool {
         || rule.once_per.is_some()
         || rule.one_at_a_time.is_some()
         || !rule.previous.is_empty()
+        || has_one_name_for_all_callers(rule)
 }
 
 /// Adds the defaults of `rules` to `config`. Fields that it already has stay.
@@ -40,6 +41,13 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
     }
 }
 
+/// Whether the rule's client is fixed, and is not the one sender of its events.
+fn has_one_name_for_all_callers(rule: &raw::Rule) -> bool {
+    let is_fixed = rule.client.as_ref().is_some_and(|client| client.fixed.is_some());
+    let is_for_events = rule.source.is_some() || rule.profile == Some(Profile::Events);
+    is_fixed && !is_for_events
+}
+
 /// Adds the defaults of `rule` to its JSON, `written`. If several defaults have a field, the first
 /// one wins.
 fn complete_rule(rule: &raw::Rule, written: &mut Value) {
@@ -52,6 +60,10 @@ fn complete_rule(rule: &raw::Rule, written: &mut Value) {
 
     if rule.once_per.is_some() {
         merge(written, json!({ "ttl_s": ORDER_TTL_S }));
+    }
+    if has_one_name_for_all_callers(rule) {
+        // One caller would use up this budget for all the others.
+        merge(written, json!({ "retry": { "client_budget": null } }));
     }
     if let Some(profile) = rule.profile {
         apply_defaults(rule, written, profile.defaults(rule.source));

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::matching::{Match, PathMatch};
 use super::senders::Source;
 use crate::budget::Budget;
-use crate::fingerprint::Recipe;
+use crate::fingerprint::{BodyMode, Recipe};
 use crate::http::classify::{Meaning, Origin, Statuses, UpstreamResponse, meaning};
-use crate::http::part::{Part, is_credential_name};
+use crate::http::part::{Part, is_credential_header, is_credential_name};
 use crate::http::problem::{ErrorFormat, Kind};
 use crate::http::retry_after::Backoff;
 use crate::key::KeySyntax;
@@ -126,7 +126,7 @@ pub enum RuleMode {
 /// How a rule reads keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRule {
-    /// The headers that may carry the key, in lower case. A request may have only one of them, once.
+    /// The headers that may carry the key, in lower case. A request may have each once, all with one key.
     /// Error messages mention the first header in this list.
     pub headers: Vec<String>,
     /// The path of the body field that has the key, if the key is not in a header.
@@ -479,6 +479,15 @@ impl Rule {
     #[must_use]
     pub const fn may_pass_on(&self) -> bool {
         self.matches.when.is_some() || self.key.is_session
+    }
+
+    /// Whether only a request with the first one's credential counts as its retry.
+    #[must_use]
+    pub fn compares_credential(&self) -> bool {
+        let is_credential =
+            |name: &String| name.starts_with("cookie:") || is_credential_header(name);
+        let recipe = self.fingerprints.first().filter(|recipe| recipe.body != BodyMode::Ignore);
+        recipe.is_some_and(|recipe| recipe.headers.iter().any(is_credential))
     }
 
     /// Whether the rule guards webhooks or other events.

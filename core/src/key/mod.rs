@@ -60,6 +60,7 @@ pub enum KeySyntax {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The key's header appears more than once, which is invalid even with equal values (RFC 9651 §4.2).
+    /// Or several of the rule's headers have different keys.
     #[error("the request has {0} of these headers. Send one")]
     SeveralLines(usize),
     /// The value is empty, or is only a pair of quotes.

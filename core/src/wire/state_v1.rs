@@ -136,6 +136,12 @@ pub struct MissCount {
     pub may_pay: bool,
     #[prost(uint64, tag = "5")]
     pub requests: u64,
+    /// If the requests had a key: the `match.methods` that would guard them, with spaces between them. Empty if the rule has their method.
+    #[prost(string, tag = "6")]
+    pub needed_methods: ::prost::alloc::string::String,
+    /// Likewise, the `key.also` that would find their key.
+    #[prost(string, tag = "7")]
+    pub needed_key_headers: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResultCount {
@@ -571,6 +577,9 @@ pub struct Subject {
     /// The header in which the service gets its key. Empty if there is none. Without it, a derived key is in `Idempotency-Key`.
     #[prost(string, optional, tag = "17")]
     pub key_header: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether the fingerprint covers a credential. Older servers drop the field.
+    #[prost(bool, tag = "18")]
+    pub compares_credential: bool,
 }
 /// What decides how a request under `one_at_a_time` affects the other requests of its session.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

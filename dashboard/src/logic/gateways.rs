@@ -33,6 +33,7 @@ pub(crate) mod tests {
             closed: false,
             released: false,
             observed: false,
+            compares_credential: false,
             ask_address_missing: false,
             has_ask_address: false,
             proposed_by: None,

@@ -82,6 +82,13 @@ fn check_defaults(
         found.add(Lint::KeyOptionalByDefault, place(".key"), what, instead);
     }
 
+    // Sessions and events wait by default.
+    if rule.on_conflict.wait_ms == 0 && written["on_conflict"].is_null() {
+        let what = format!("the rule `{}` does not say whether a duplicate waits", rule.name);
+        let instead = r#"`"on_conflict": { "wait": {} }`, or `reject` for a 409 at once"#;
+        found.add(Lint::ConflictChoiceMissing, place(".on_conflict"), what, instead);
+    }
+
     let budget = written["retry"]["budget"].as_object();
     // The default of `min_per_s` is 10 without a `budget`, but only 1 within a written one.
     let lacks_minimum = budget.is_some_and(|budget| !budget.contains_key("min_per_s"));

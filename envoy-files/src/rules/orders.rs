@@ -6,7 +6,7 @@ use latchkey_core::config::{ClientName, MissingClient, Rule};
 use latchkey_core::time::DAY_US;
 use serde_json::Value;
 
-use super::logins::{OWN_LOGINS, compares_credential};
+use super::logins::OWN_LOGINS;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
@@ -30,7 +30,7 @@ pub(super) fn check(
         let mut instead =
             "random order numbers that your service makes, or a client name for each shopper"
                 .to_owned();
-        if !compares_credential(rule) {
+        if !rule.compares_credential() {
             what += ". A stranger who repeats its request gets the stored response, without a key \
                      or your service's login";
             instead += &format!(". {OWN_LOGINS}");

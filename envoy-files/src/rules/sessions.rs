@@ -10,7 +10,6 @@ use latchkey_core::http::classify::Word;
 use latchkey_core::http::condition::Choice;
 
 use super::covering::{covers, covers_host, covers_path, has_path};
-use super::logins::compares_credential;
 use super::orders::has_shared_client;
 use super::passes_without_key;
 use crate::finding::{Findings, Place};
@@ -26,7 +25,7 @@ pub(super) fn check(
     let Some(part) = rule.one_at_a_time() else { return };
     let name = &rule.name;
 
-    if !part.is_credential() && has_shared_client(rule) && !compares_credential(rule) {
+    if !part.is_credential() && has_shared_client(rule) && !rule.compares_credential() {
         let what = format!("only `{part}` keeps the callers of the rule `{name}` apart");
         let instead = "a value that is random and secret, such as the session's cookie";
         found.add(Lint::SessionGuessable, place(".one_at_a_time"), what, instead);

@@ -127,11 +127,11 @@ fn adds_tls_to_the_state_cluster() {
     assert!(text.contains(r#"san_type: IP_ADDRESS, matcher: { exact: "::1" }"#), "{text}");
 }
 
-/// The findings in a configuration of Envoy, apart from the note about a rule without a timeout.
+/// The findings in a configuration of Envoy.
 fn ids(text: &str) -> Vec<&'static str> {
     let document = Document { name: "envoy.yaml".to_owned(), text: text.to_owned() };
     let found = check(None, Some(&document)).unwrap();
-    found.all().iter().map(|it| it.lint.id()).filter(|id| *id != "rule-timeout-missing").collect()
+    found.all().iter().map(|it| it.lint.id()).collect()
 }
 
 const CONFIG: &str = r#"{ "namespace": "prod",
@@ -143,7 +143,7 @@ const CONFIG: &str = r#"{ "namespace": "prod",
     "match": { "path_prefix": "/orders" },
     "client": { "header": "X-Tenant" },
     "execute": { "cluster": "inner", "timeout_ms": 420500 },
-    "on_ambiguous": "hold",
+    "on_ambiguous": "hold", "on_conflict": { "reject": {} },
     "request_body_max_bytes": 4194304
   } ] }
 "#;
@@ -166,7 +166,7 @@ fn adapts_envoy_to_the_filter() {
     "match": { "path_prefix": "/orders" },
     "client": { "header": "X-Tenant" },
     "execute": { "cluster": "inner", "timeout_ms": 420500 },
-    "on_ambiguous": "hold",
+    "on_ambiguous": "hold", "on_conflict": { "reject": {} },
     "request_body_max_bytes": 4194304
     } ] }
     - name: state # the state endpoint of `latchkey serve`
@@ -195,12 +195,13 @@ fn omits_the_internal_listener_if_no_rule_needs_it() {
 fn with_senders(senders: &[Value], has_clients: bool) -> String {
     let mut config: Value = serde_json::from_str(CONFIG).unwrap();
     let rules = config["rules"].as_array_mut().unwrap();
-    rules[0]["execute"] = json!({ "direct": true });
+    rules[0]["execute"] = json!({ "direct": true, "timeout_ms": 30_000 });
     rules.retain(|_| has_clients);
     rules.extend(senders.iter().enumerate().map(|(at, matches)| {
         json!({
             "name": format!("hooks-{at}"), "source": "github-events", "match": matches,
-            "client": { "fixed": "github" }, "execute": { "direct": true }, "on_ambiguous": "reexecute",
+            "client": { "fixed": "github" }, "execute": { "direct": true, "timeout_ms": 30_000 },
+            "on_ambiguous": "reexecute",
         })
     }));
     config.to_string()
@@ -296,7 +297,8 @@ fn with_rules(rules: &Value) -> (String, Value) {
 }
 
 fn rule(name: &str, client: &Value) -> Value {
-    json!({ "name": name, "paths": [format!("/{name}")], "client": client })
+    let paths = [format!("/{name}")];
+    json!({ "name": name, "paths": paths, "client": client, "on_conflict": { "reject": {} } })
 }
 
 #[test]
@@ -323,7 +325,8 @@ fn no_kind_of_client_makes_an_error_in_the_output() {
 #[test]
 fn tokens_replace_api_keys_and_have_no_issuer_until_the_user_names_it() {
     let (text, manager) = with_rules(&json!([rule("a", &json!({ "jwt_claim": "sub" }))]));
-    assert_eq!(ids(&text), [""; 0]);
+    // A printed gateway's routes have no timeout, and neither has this rule.
+    assert_eq!(ids(&text), ["rule-timeout-missing"]);
     assert!(!text.contains("api_key_auth"), "{text}");
     let filter = &manager["http_filters"][0]["typed_config"];
     let all =

@@ -174,6 +174,7 @@ const CASES: &[Case] = &[
         rule["profile"] = json!("stripe");
         rule["key"] = json!({});
     })),
+    ("conflict-choice-missing", |it| it.rule(|rule| remove(rule, "on_conflict"))),
     ("endpoint-check", |it| it.rule(|rule| rule["profile"] = json!("events"))),
     ("endpoint-check", |it| it.rule(|rule| {
         rule["source"] = json!("sns");

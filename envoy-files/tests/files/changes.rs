@@ -25,6 +25,9 @@ pub(crate) fn config(rules: &str) -> Value {
         for (name, value) in fields.as_object().unwrap() {
             *config.get_mut(name).unwrap_or_else(|| &mut rule[name]) = value.clone();
         }
+        if rule.get("one_at_a_time").is_none() && rule.get("on_conflict").is_none() {
+            rule["on_conflict"] = json!({ "reject": {} });
+        }
         config["rules"].as_array_mut().unwrap().push(rule);
     }
     config

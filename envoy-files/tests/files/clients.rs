@@ -6,8 +6,7 @@ use serde_json::{Value, json};
 use crate::bootstrap::{Bootstrap, document, filter, ids};
 use crate::into::{RULES, envoy, fitted, run, with_rules};
 
-const BY_HEADER: &str =
-    r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "header": "x-user" } }] }"#;
+const BY_HEADER: &str = r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "header": "x-user" }, "on_conflict": { "reject": {} } }] }"#;
 
 /// The only error of `--into`, which `check` has too.
 #[track_caller]
@@ -250,7 +249,8 @@ fn a_proxy_counts_for_no_header_that_envoy_sets_or_removes() {
 fn each_trusted_header_gets_a_note_and_loses_the_trust_with_its_rule() {
     let rule = |name: &str| {
         let client = json!({ "header": format!("x-{name}"), "realm": name });
-        json!({ "name": name, "paths": [format!("/{name}")], "client": client })
+        let paths = [format!("/{name}")];
+        json!({ "name": name, "paths": paths, "client": client, "on_conflict": { "reject": {} } })
     };
     let rules = with_rules(&json!({ "rules": [rule("a"), rule("b")] }).to_string());
     let mut old = envoy();

@@ -143,8 +143,13 @@ fn under_lds_each_copied_route_needs_a_clear_name_once_one_is_chosen_by_name() {
         let (bootstrap, lds) = with_lds(old);
         into(&bootstrap, &IntoRequest { resources: vec![lds], ..with_rules(RULES) })
     };
-    for unclear in [["pay", "pay"], ["pay ", "other"]] {
-        assert!(ids(&refusals(with_names(unclear))).contains(&"execution-differs"));
+    for (unclear, why) in [
+        (["pay", "pay"], "several routes are named `pay`"),
+        (["pay ", "other"], "the route's name `pay ` begins or ends with a space"),
+    ] {
+        let refusals = refusals(with_names(unclear));
+        assert!(ids(&refusals).contains(&"execution-differs"));
+        assert!(format!("{refusals:?}").contains(why), "{refusals:?}");
     }
 
     let first = with_names(["", "other"]).unwrap();

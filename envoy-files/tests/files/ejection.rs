@@ -16,7 +16,7 @@ fn fields(yaml: &str) -> Value {
 /// One rule for each `execute`, with the paths `/0`, `/1` and so on.
 fn rules(executes: &[&str]) -> String {
     let rules = executes.iter().enumerate().map(|(index, execute)| {
-        let name = format!("name: rule{index}, paths: [/{index}]");
+        let name = format!("name: rule{index}, paths: [/{index}], on_conflict: {{reject: {{}}}}");
         fields(&format!("{name}, client: {{jwt_claim: sub}}, execute: {{{execute}}}"))
     });
     json!({ "rules": Vec::from_iter(rules) }).to_string()

@@ -5,8 +5,7 @@ use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};
 
-pub(crate) const RULES: &str =
-    r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "jwt_claim": "sub" } }] }"#;
+pub(crate) const RULES: &str = r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "jwt_claim": "sub" }, "on_conflict": { "reject": {} } }] }"#;
 
 pub(crate) const LINTS: [&str; 6] = [
     "field-inherited",

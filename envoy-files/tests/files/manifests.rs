@@ -141,7 +141,7 @@ const CONFIG: &str = r#"{
     "match": { "path_prefix": "/orders" },
     "client": { "header": "X-Tenant" },
     "execute": { "direct": true, "timeout_ms": 120000 },
-    "on_ambiguous": "hold",
+    "on_ambiguous": "hold", "on_conflict": { "reject": {} },
     "request_body_max_bytes": 4194304
   } ]
 }"#;

@@ -387,7 +387,7 @@ fn http_2_needs_no_idle_timeout() {
 fn timeouts_depend_on_the_rules() {
     clean(|it| {
         it.execute_attached();
-        it.rule(|rule| remove(rule, "on_conflict"));
+        it.rule(|rule| rule["on_conflict"] = json!({ "reject": {} }));
         *it.manager(0, "stream_idle_timeout") = json!("5s");
         *it.manager(0, "request_timeout") = json!("5s");
     });

@@ -119,7 +119,8 @@ fn findings_know_that_an_order_guards_requests_without_a_key() {
 }
 
 fn rule(name: &str) -> Value {
-    json!({ "name": name, "paths": [format!("/v1/{name}")], "client": { "jwt_claim": "sub" } })
+    let (paths, client) = ([format!("/v1/{name}")], json!({ "jwt_claim": "sub" }));
+    json!({ "name": name, "paths": paths, "client": client, "on_conflict": { "reject": {} } })
 }
 
 /// `--once-per body:id`, with these values of `--path`.

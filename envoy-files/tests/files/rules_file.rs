@@ -11,6 +11,7 @@ fn rule(fields: &str) -> Value {
     let mut rule: Value = serde_saphyr::from_str(&format!("{{{fields}}}")).unwrap();
     rule["paths"] = json!(["/v1/{cart}/pay"]);
     rule["client"]["jwt_claim"] = json!("sub");
+    rule["on_conflict"] = json!({ "reject": {} });
     rule
 }
 

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use latchkey_core::config::{ClientName, Config};
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::problem::Kind;
-use latchkey_core::request::misses::{MissCounts, Missed, Reason, keep_leading};
+use latchkey_core::request::misses::{IgnoredKey, MissCounts, Missed, Reason, keep_leading};
 use latchkey_core::wire::state_v1::{MissCount, ResultCount, ResultReport};
 
 use super::host::{Host, IdMap};
@@ -67,12 +67,14 @@ pub(super) struct Attribution {
 type Misses = MissCounts<MissKind, 1>;
 
 /// What some misses have in common, apart from their path.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct MissKind {
     rule: Option<usize>,
     reason: Reason,
     /// Whether the request may have been a payment.
     may_pay: bool,
+    /// What the rule lacks, if the request has a key.
+    ignored_key: Option<IgnoredKey>,
 }
 
 /// What a client has got.
@@ -208,7 +210,8 @@ impl Results {
         if result == BYPASSED {
             let reasons = vec![(request.attribution.rule, Reason::NoServer)];
             // It fits a rule, so it resembles a payment. Its path is no longer known here.
-            let missed = Missed { reasons, request: String::new(), resembles_payment: true };
+            let request = String::new();
+            let missed = Missed { reasons, request, resembles_payment: true, ignored_key: None };
             self.count_missed(missed, None);
         }
 
@@ -266,7 +269,7 @@ impl Results {
 
     /// Counts the active stream's unguarded request once for each rule that it has nearly matched,
     /// or once if there is none. Its response's `status` helps to tell whether it may have paid.
-    pub(super) fn count_missed(&self, missed: Missed, status: Option<u16>) {
+    pub(super) fn count_missed(&self, mut missed: Missed, status: Option<u16>) {
         let Ok(mut misses) = self.misses.try_borrow_mut() else { return };
         let may_pay = missed.may_pay(status);
 
@@ -277,8 +280,10 @@ impl Results {
                 self.host.note_miss(rule, reason);
                 self.log("missed", rule, &format!("reason={} request={request:?}", reason.name()));
             }
-            let [requests] =
-                misses.entry((MissKind { rule, reason, may_pay }, request)).or_default();
+            let ignored_by_rule = missed.ignored_key.take_if(|(index, _)| rule == Some(*index));
+            let ignored_key = ignored_by_rule.map(|(_, ignored)| ignored);
+            let kind = MissKind { rule, reason, may_pay, ignored_key };
+            let [requests] = misses.entry((kind, request)).or_default();
             *requests = requests.saturating_add(1);
         }
 
@@ -288,8 +293,10 @@ impl Results {
     /// Bounds the memory of `misses`: keeps the most frequent paths, and sums up the others under
     /// an empty path.
     fn trim_misses(&self, misses: &mut Misses) {
-        // Those sums need room too: one for each rule, reason, and value of `may_pay`.
-        let sums = self.rule_names.len().saturating_mul(const { 2 * Reason::ALL.len() });
+        // Those sums need room too: one for each rule, reason or way to ignore a key, and value of
+        // `may_pay`.
+        let kinds = const { 2 * (Reason::ALL.len() + IgnoredKey::KINDS_MAX) };
+        let sums = self.rule_names.len().saturating_mul(kinds);
         if misses.len() > sums.saturating_add(PATHS_BEFORE_TRIM) {
             keep_leading(misses, PATHS_MAX);
         }
@@ -367,12 +374,17 @@ impl Results {
 
         misses
             .into_iter()
-            .map(|((kind, request), [requests])| MissCount {
-                rule: self.rule_name(kind.rule).to_owned(),
-                reason: kind.reason.name().to_owned(),
-                request,
-                may_pay: kind.may_pay,
-                requests,
+            .map(|((kind, request), [requests])| {
+                let IgnoredKey { methods, also } = kind.ignored_key.unwrap_or_default();
+                MissCount {
+                    rule: self.rule_name(kind.rule).to_owned(),
+                    reason: kind.reason.name().to_owned(),
+                    request,
+                    may_pay: kind.may_pay,
+                    requests,
+                    needed_methods: methods,
+                    needed_key_headers: also,
+                }
             })
             .collect()
     }

@@ -14,7 +14,7 @@ use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key;
 use latchkey_core::request::find_key::{self, Arrived};
-use latchkey_core::request::misses::Reached;
+use latchkey_core::request::misses::{Reached, usual_key_header};
 
 use super::choice::{self, BodySoFar, NotChosen, Undecided};
 use super::errors::{key_invalid, key_missing, method_or_path_missing, not_guardable};
@@ -40,7 +40,7 @@ pub struct Admission {
     pub rule: Option<usize>,
     /// What to do with the request, such as to pass or reject it.
     pub decision: Decision,
-    /// If the request is not guarded: how close it came to a rule, and its headers. The statistics
+    /// If the request is not guarded, or its key is ignored: how close it came to a rule, and its headers. The statistics
     /// use both to tell operators why.
     pub unguarded: Option<(Reached, Headers)>,
 }
@@ -117,6 +117,13 @@ pub fn admit_with(
         };
     }
 
+    // Observe mode goes on without a key. It must still report a key in a header that it ignores.
+    let is_key_ignored = matches!(has_key, Ok(false))
+        && rule.mode == RuleMode::Observe
+        && needs_no_key(rule)
+        && usual_key_header(&headers.0).is_some();
+    let unguarded = is_key_ignored.then(|| (Reached::NoKey(index), Headers(headers.0.clone())));
+
     let decision = match rule.mode {
         RuleMode::Enforce => has_key
             .and_then(|has_key| decide(index, rule, has_key, headers, attributes))
@@ -124,7 +131,7 @@ pub fn admit_with(
         RuleMode::Observe => observe::decide(index, rule, has_key, headers, attributes)
             .unwrap_or_else(Decision::ObserveRefused),
     };
-    Admission::new(Some(index), decision)
+    Admission { rule: Some(index), decision, unguarded }
 }
 
 /// Decides on a request in enforce mode. `index` is that of `rule`, and `has_key` says whether the

@@ -337,6 +337,7 @@ impl<'r> NameFinder<'_, 'r> {
             mask: masks::of_subject(rule, naming.client_rule, client, key_text, secrets),
             outcomes: has_outcomes.then(|| rule.statuses.json.as_str().into()),
             key_header: description::key_header(rule, &plan.headers),
+            compares_credential: !rule.key.is_session && rule.compares_credential(),
             own_hosts: needs_hosts.then(|| description::own_hosts(rule, &plan.headers)),
             session,
         }

@@ -285,10 +285,14 @@ fn decode_result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
 /// Decodes a count of *misses*, which are requests that no rule guarded, with their kind and their
 /// method and path.
 fn decode_miss_count(bytes: Bytes) -> Result<((MissKind, String), u64), CallError> {
-    let wire::MissCount { rule, reason, request, may_pay, requests } =
-        Message::decode(bytes).map_err(invalid)?;
-    let requests = checked_count(requests, &[&rule, &reason, &request])?;
-    Ok(((MissKind { rule, reason, may_pay }, request), requests))
+    let count = wire::MissCount::decode(bytes).map_err(invalid)?;
+    let wire::MissCount { rule, reason, request, needed_methods, needed_key_headers, .. } = count;
+
+    let texts: [&str; 5] = [&rule, &reason, &request, &needed_methods, &needed_key_headers];
+    let requests = checked_count(count.requests, &texts)?;
+    let kind =
+        MissKind { rule, reason, may_pay: count.may_pay, needed_methods, needed_key_headers };
+    Ok(((kind, request), requests))
 }
 
 /// Returns `requests`, capped. Fails if one of the `names` that it is counted under is too long.

@@ -21,7 +21,7 @@ const ENTRIES_MAX: usize = 4096;
 const PARTS: usize = 6;
 
 /// What some misses have in common, apart from their path.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MissKind {
     /// The rule that almost matches these requests. Empty if none does.
     pub rule: String,
@@ -30,6 +30,13 @@ pub struct MissKind {
     /// Whether these requests may have made a payment. See
     /// [`may_pay`](latchkey_core::request::misses::Missed::may_pay).
     pub may_pay: bool,
+    /// If these requests had a key: the `match.methods` that would guard them, with spaces between
+    /// them. Empty if the rule has their method.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub needed_methods: String,
+    /// Likewise, the `key.also` that would find their key.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub needed_key_headers: String,
 }
 
 /// When a worker has reported, in s on the store's clock. It is stored as an array.

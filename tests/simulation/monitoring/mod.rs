@@ -10,6 +10,7 @@ mod day;
 mod errors;
 mod events;
 pub(crate) mod ledger;
+mod ordinary_api;
 mod overload;
 pub(crate) mod reports;
 mod silent;

@@ -57,6 +57,17 @@ impl Evidence {
     }
 }
 
+impl Traffic {
+    /// The bucket in which the oldest of the workers that have called last began, or 0. No worker
+    /// that runs now has seen a request from before it.
+    pub(crate) fn oldest_live_worker_s(&self) -> u64 {
+        let last_call_s = self.workers.values().map(|calls| calls.last_s).max().unwrap_or(0);
+        let live =
+            self.workers.values().filter(|calls| calls.last_s + SILENT_AFTER_S >= last_call_s);
+        Width::TenSeconds.start(live.map(|calls| calls.first_s).min().unwrap_or(0))
+    }
+}
+
 /// Whether successes have fallen or ended since the last of a gateway's `calls`: those of the whole
 /// namespace, or of one client.
 fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {

@@ -69,8 +69,8 @@ impl Shop {
     }
 
     fn with_misses(mut self, minutes: Range<u64>, request: &str, requests: u64) -> Self {
-        let kind =
-            MissKind { rule: "payments".to_owned(), reason: "method".to_owned(), may_pay: true };
+        let (rule, reason) = ("payments".to_owned(), "method".to_owned());
+        let kind = MissKind { rule, reason, may_pay: true, ..MissKind::default() };
         let series = self.0.misses.entry((kind, request.to_owned())).or_default();
         buckets(minutes).for_each(|at_s| series.add(at_s, requests));
         self
@@ -225,8 +225,7 @@ fn under_one_name_for_all_callers_only_what_no_bot_can_cause_is_urgent() {
     for (what, level) in
         [(&FAULT[..], Urgent), (&[RefusedByService], Act), (&[Result(KeyMissing)], Note)]
     {
-        let mut shop = healthy_until(13).with(10..13, "shop", 3, what);
-        shop.0.rules.get_mut("payments").unwrap().has_fixed_client = true;
+        let shop = healthy_until(13).with(10..13, "shop", 3, what).under_a_fixed_name();
         assert_eq!(shop.level(13), Some(level), "{what:?}");
     }
 }

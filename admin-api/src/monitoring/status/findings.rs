@@ -119,6 +119,7 @@ impl Facts {
         notes.extend(self.observing_rules());
         notes.extend(self.unavailable().filter(|finding| !finding.is_urgent));
         notes.extend(self.passed_without_server());
+        notes.extend(self.ignored_keys());
         notes.extend(self.past_outages());
 
         // Each duplicate that observe mode has seen has an entry in the list of duplicates. If

@@ -7,6 +7,7 @@
 
 mod findings;
 mod fleet;
+mod ignored_keys;
 mod overload;
 mod payments;
 mod rules;

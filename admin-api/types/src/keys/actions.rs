@@ -40,6 +40,10 @@ pub const STILL_LISTENING: &str = "The service may still be working, even if its
 const RELEASES_ORDER: &str =
     "A release frees the whole order: the next request runs, also with another key.";
 
+const NEEDS_SAME_CREDENTIAL: &str = "Only a retry with the first request's credential runs. With a \
+    renewed token, it gets 422. To let that retry run, also delete the key, while it still waits \
+    for its retry: `latchkey keys delete KEY --if-released`.";
+
 const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such as 402, frees it: \
     a request with another key then runs.";
 
@@ -121,11 +125,21 @@ impl KeyAction {
         }
     }
 
+    /// The warning that a release does not help a client whose token has expired meanwhile.
+    fn credential_note(self, key: &KeySummary) -> Option<&'static str> {
+        let is_possible = !matches!(self.effect(key.state), Effect::Impossible(_));
+        // Any request may take a released order.
+        let stays_with_request = key.compares_credential && !key.is_order;
+        (self == Self::Release && is_possible && stays_with_request)
+            .then_some(NEEDS_SAME_CREDENTIAL)
+    }
+
     /// Each note about `keys` once, with the number of keys that it is about.
     #[must_use]
     pub fn notes(self, keys: &[KeySummary]) -> Vec<(&'static str, usize)> {
         let mut notes: Vec<(&str, usize)> = Vec::new();
-        for note in keys.iter().filter_map(|key| self.note(key)) {
+        let of_each_key = keys.iter().flat_map(|key| [self.note(key), self.credential_note(key)]);
+        for note in of_each_key.flatten() {
             match notes.iter_mut().find(|(known, _)| *known == note) {
                 Some((_, count)) => *count += 1,
                 None => notes.push((note, 1)),

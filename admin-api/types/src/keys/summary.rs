@@ -109,6 +109,9 @@ pub struct KeySummary {
     /// Whether an operator has released the key, and its retry has not come yet.
     #[serde(default)]
     pub released: bool,
+    /// Whether a retry must have the first request's credential. With a renewed token, it gets 422.
+    #[serde(default)]
+    pub compares_credential: bool,
     /// Whether the last attempt ran while its rule only observed. The service then got the client's own key.
     #[serde(default)]
     pub observed: bool,

@@ -36,7 +36,8 @@ pub(in crate::config) struct Retry {
     /// ```
     pub(in crate::config) budget: Option<RetryBudget>,
     /// The same kind of limit as `budget`, for each client alone. Further retries get 429. `null` turns the
-    /// budget off.
+    /// budget off. With `client.fixed`, it is off by default, because that client stands for all callers.
+    /// Rules for events keep it.
     pub(in crate::config) client_budget: Option<RetryBudget>,
 }
 

@@ -313,8 +313,8 @@ pub(in crate::config) struct Key {
     /// The header that has the key. The default is `idempotency-key`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Header>"))]
     pub(in crate::config) header: Option<String>,
-    /// Other headers that can have the key instead of `header`. A request must have only one of these
-    /// headers, and only once.
+    /// Other headers that can have the key instead of `header`. A request may have each of these
+    /// headers once. If it has several, they must have the same key.
     ///
     /// ```json
     /// "key": { "also": ["x-idempotency-key"] }

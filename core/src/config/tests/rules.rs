@@ -177,6 +177,23 @@ fn requests_may_pass_during_a_server_outage_only_if_keys_are_optional() {
 }
 
 #[test]
+fn a_fixed_client_has_no_default_budget_unless_it_sends_events() {
+    for (fields, has_budget) in [
+        (json!({}), false),
+        (json!({"profile": "stripe", "retry": {"attempts_max": 3}}), false),
+        (json!({"retry": {"client_budget": {}}}), true),
+        (json!({"profile": "events"}), true),
+        (json!({"source": "stripe-events"}), true),
+    ] {
+        let mut written = fields.clone();
+        written["paths"] = json!(["/"]);
+        written["client"] = json!({"fixed": "api"});
+        let rule = read(&json!({"rules": [written]})).unwrap().rules.remove(0);
+        assert_eq!(rule.retry.budget.client.is_some(), has_budget, "{fields}");
+    }
+}
+
+#[test]
 fn retry_budgets_apply_by_default_and_a_rule_can_change_or_disable_them() {
     let retry = |value| rule("retry", value).retry;
     let limits = |ratio_permille, min_per_s, window_s| {

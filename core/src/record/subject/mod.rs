@@ -41,6 +41,9 @@ pub struct Subject {
     /// The header in which the service gets its key. Empty if there is none. See
     /// [`super::Record::sent_keys`].
     pub key_header: Option<Box<str>>,
+    /// Whether the fingerprint covers a credential, so that a retry with a renewed one counts as
+    /// another request. False if an older filter or server has stored the key.
+    pub compares_credential: bool,
 
     // Labels.
     /// The user's own name for the operation, such as an order number. Empty if it has none.

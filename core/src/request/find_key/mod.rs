@@ -21,7 +21,6 @@ use std::borrow::Cow;
 
 use sha2::{Digest as _, Sha256};
 
-use super::headers::ours;
 use crate::config::{KeyRule, Match, Part};
 use crate::http::body_fields::{Field, Fields, Reading};
 use crate::key::identity::framed_digest;
@@ -169,16 +168,18 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         })
     }
 
+    /// The key from the rule's headers. Several of them may have it, if they agree.
     fn key_from_headers(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
-        let mut lines: Vec<_> = rule.headers.iter().flat_map(|name| self.lines(name)).collect();
-        // Accept identical key headers from another Latchkey in front: it puts its derived key into
-        // several headers. Only a Latchkey sets the fence header.
-        if lines.len() > 1 && self.lines(ours::FENCE).next().is_some() {
-            lines.dedup();
+        let mut keys = Vec::new();
+        for name in &rule.headers {
+            let lines: Vec<_> = self.lines(name).collect();
+            keys.extend(parse(&lines, rule.syntax, rule.length_max)?);
         }
 
-        let key = parse(&lines, rule.syntax, rule.length_max)?;
-        Ok(key.map(Found::alone))
+        if keys.iter().any(|key| Some(key) != keys.first()) {
+            return Err(KeyError::SeveralLines(keys.len()));
+        }
+        Ok(keys.pop().map(Found::alone))
     }
 
     /// The event's id as its sender displays it, even if the id is invalid or the body is

@@ -5,11 +5,13 @@
 //! That points to a mistake in the rule.
 
 mod counts;
+mod ignored_key;
 mod path;
 #[cfg(test)]
 mod tests;
 
 pub use self::counts::{MissCounts, keep_leading};
+pub use self::ignored_key::{IgnoredKey, usual_key_header};
 pub use self::path::is_words;
 use super::find_key::Request;
 use super::headers::ours;
@@ -72,6 +74,8 @@ pub struct Missed {
     pub request: String,
     /// False if the request has nothing in common with a rule, not even a key.
     pub resembles_payment: bool,
+    /// If the request has a key: the index of the first rule that ignores it, and what it lacks.
+    pub ignored_key: Option<(usize, IgnoredKey)>,
 }
 
 impl Reason {
@@ -199,7 +203,26 @@ pub fn why<T: AsRef<[u8]>>(
     };
     let request =
         if hides_path { String::new() } else { request_line(shown_method, path, template) };
-    Some(Missed { reasons, request, resembles_payment })
+    let ignored_key =
+        changing_method.and_then(|method| find_ignored_key(config, &reasons, method, headers));
+    Some(Missed { reasons, request, resembles_payment, ignored_key })
+}
+
+/// See [`Missed::ignored_key`].
+fn find_ignored_key<T: AsRef<[u8]>>(
+    config: &Config,
+    reasons: &[(Option<usize>, Reason)],
+    method: &str,
+    headers: &[(T, T)],
+) -> Option<(usize, IgnoredKey)> {
+    for &(index, reason) in reasons {
+        if let (Some(index), Reason::Method | Reason::NoKey) = (index, reason)
+            && let Some(ignored) = IgnoredKey::of(config.rules.get(index)?, method, headers)
+        {
+            return Some((index, ignored));
+        }
+    }
+    None
 }
 
 /// What the rules that come close say about an unguarded request.

@@ -6,6 +6,7 @@
 //! them if it is still as it was shown.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use clap::Args;
 use latchkey_api::Named as _;
@@ -19,6 +20,7 @@ use latchkey_api::keys::operations::{
 };
 use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::text::many;
+use latchkey_core::record::REST_US;
 
 use super::deprecated::Results;
 use super::find::{Selection, Which};
@@ -60,12 +62,21 @@ pub(super) struct Wanted {
     pub(super) despite: Vec<DoubtKind>,
     /// The digest that `--dry-run` has printed, if only that selection may change.
     pub(super) previewed: Option<String>,
+    /// Whether only a released key that still waits for its retry may change.
+    pub(super) if_released: bool,
 }
 
 impl Wanted {
     pub(super) fn new(action: KeyAction, force: bool, overrides: &Overrides) -> Self {
-        let despite = overrides.despite.clone();
-        Self { action, force, status: None, response: None, despite, previewed: None }
+        Self {
+            action,
+            force,
+            status: None,
+            response: None,
+            despite: overrides.despite.clone(),
+            previewed: None,
+            if_released: false,
+        }
     }
 
     /// Fails before a person is asked, if the server would refuse all `keys`. Scripts get the server's own result.
@@ -170,6 +181,11 @@ pub(super) fn change_keys(
     if let Some(previewed) = &wanted.previewed {
         dry_run::ensure_previewed(&keys, previewed)?;
     }
+    if wanted.if_released && !keys.iter().all(|key| key.released) {
+        let why = "The key was not released, or a retry has run since. Nothing was changed. Look \
+                   at it with `latchkey keys show`.";
+        return Err(Failure::NotDone(why.to_owned()));
+    }
     // A filter that matches one key today is still a selection.
     let is_selection = keys.len() > 1 || which.keys.is_empty();
     if is_selection && !wanted.despite.is_empty() {
@@ -184,9 +200,22 @@ pub(super) fn change_keys(
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
 
+    if wanted.if_released {
+        wait_until_deletable(&keys, now_us);
+    }
     let results = send_in_chunks(&client, wanted, &keys, &reason, change)?;
     report(&results, change.server.json);
     ensure_done(wanted.action, &results)
+}
+
+/// The server deletes no key that has just changed, and its release may have been a moment ago.
+fn wait_until_deletable(keys: &[KeySummary], now_us: u64) {
+    let changed_at_us = keys.iter().map(|key| key.changed_at_us).max().unwrap_or(0);
+    let wait_us = REST_US.saturating_sub(now_us.saturating_sub(changed_at_us));
+    if wait_us > 0 {
+        print_aside("The key has just changed. Waiting a few seconds.\n");
+        std::thread::sleep(Duration::from_micros(wait_us));
+    }
 }
 
 /// Sends up to [`BULK_MAX`] keys with each call. If a call fails, prints the results so far.

@@ -30,6 +30,10 @@ pub struct DeleteArguments {
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
 
+    /// Change nothing unless the key was released, and no retry has run since
+    #[arg(long)]
+    pub if_released: bool,
+
     /// The safety warnings that you override.
     #[command(flatten)]
     pub overrides: Overrides,
@@ -40,12 +44,16 @@ pub struct DeleteArguments {
 }
 
 pub(super) fn run(arguments: &DeleteArguments) -> Result<(), Failure> {
-    let DeleteArguments { key, client, overrides, change, deprecated, namespace } = arguments;
+    let DeleteArguments { key, client, if_released, overrides, change, deprecated, namespace } =
+        arguments;
     let namespace = namespace.namespace.clone();
     let filters = Filters { client: client.clone(), namespace, ..Default::default() };
     let which =
         Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
+
     let force = false;
+    let wanted =
+        Wanted { if_released: *if_released, ..Wanted::new(KeyAction::Delete, force, overrides) };
     let preview_end = "";
-    change_keys(&which, change, &Wanted::new(KeyAction::Delete, force, overrides), preview_end)
+    change_keys(&which, change, &wanted, preview_end)
 }

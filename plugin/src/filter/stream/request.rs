@@ -140,8 +140,9 @@ impl Stream {
     ) -> Turn {
         let Admission { rule: index, decision, unguarded } = admission;
         self.rule = index;
-        // No rule applies. Note why, so that the statistics can show gaps in the rules.
-        if index.is_none()
+        // Note why the request is not guarded, so that the statistics can show gaps in the rules.
+        // `pass_unguarded` does that for a request without a key.
+        if !matches!(decision, Decision::Unkeyed)
             && let Some((reached, headers)) = &unguarded
         {
             self.missed = misses::why(&shared.config, &headers.0, *reached);

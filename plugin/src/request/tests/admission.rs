@@ -241,13 +241,15 @@ fn error_texts_for_invalid_keys_clients_and_headers_match_the_snapshot() {
 }
 
 #[test]
-fn the_key_must_be_in_exactly_one_of_the_rules_key_headers() {
+fn several_of_the_rules_key_headers_must_have_the_same_key() {
     let config = config(&json!({"key": {"also": ["PayPal-Request-Id"]}}));
     let other = without("idempotency-key", &[("paypal-request-id", b"k1")]);
     assert_eq!(admitted(&config, &other), GUARDED);
     assert_eq!(admitted(&config, &request(&[])), GUARDED);
-    let both = request(&[("paypal-request-id", b"k1")]);
-    assert_eq!(admitted(&config, &both), Err((400, Kind::KeyInvalid)));
+    let same = request(&[("paypal-request-id", b"k1")]);
+    assert_eq!(admitted(&config, &same), GUARDED);
+    let different = request(&[("paypal-request-id", b"k2")]);
+    assert_eq!(admitted(&config, &different), Err((400, Kind::KeyInvalid)));
     let missing = without("idempotency-key", &[]);
     assert_eq!(admitted(&config, &missing), Err((400, Kind::KeyMissing)));
 }

@@ -368,7 +368,7 @@ fn keys_received(upstream: &Scripted, name: &str) -> anyhow::Result<Vec<(String,
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_can_be_in_any_key_header_but_only_in_one() {
+async fn a_key_can_be_in_any_key_headers_if_they_agree() {
     play_scripted(any_mode(), several_fields("derived"), async |act, upstream, _| {
         for first in FIELDS {
             let name = &format!("first-in-{first}");
@@ -379,8 +379,15 @@ async fn a_key_can_be_in_any_key_header_but_only_in_one() {
                 check_number(act, &request.clone().header(again, name), 1, true).await?;
                 let quoted = request.clone().header(again, format!("\"{name}\""));
                 check_number(act, &quoted, 1, true).await?;
-                for (another, key) in [(first, "another"), ("x-idempotency-key", name)] {
-                    let two = request.clone().header(again, name).header(another, key);
+                let twice = request.clone().header(first, name).header(again, name);
+                let mut invalid =
+                    vec![request.clone().header(again, name).header(first, "another")];
+                if again == first {
+                    invalid.push(twice);
+                } else {
+                    check_number(act, &twice, 1, true).await?;
+                }
+                for two in invalid {
                     let refused = act.send(&two).await?;
                     check_problem(&refused, 400, INVALID)?;
                     let detail = refused.json()["detail"].to_string();

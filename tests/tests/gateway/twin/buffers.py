@@ -6,7 +6,7 @@ from collections import defaultdict
 
 import hosts
 import table
-from rig import STATE, Rig, address, arguments, listener, send
+from rig import STATE, Rig, address, arguments, listener, rule_for, send
 from stage import Failure
 
 SMALL, LARGE = 65536, 900_000
@@ -22,7 +22,7 @@ def main():
         endpoints = [{"lb_endpoints": [{"endpoint": address(hosts.start(rig, "live", received))}]}]
         cluster = {"name": "api", "load_assignment": {"cluster_name": "api", "endpoints": endpoints}}
         rig.write("envoy.json", [edge | {"per_connection_buffer_limit_bytes": SMALL}], [cluster])
-        rules = [{"name": mode, "paths": [f"/{mode}/"], "client": {"fixed": "shop"}, "execute": MODES[mode]} for mode in MODES]
+        rules = [rule_for(mode, f"/{mode}/", execute=MODES[mode]) for mode in MODES]
         (rig.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": rules}))
         if (result := rig.into("envoy.json", "--config", "rules.json")).returncode:
             raise Failure(result.stderr.decode())

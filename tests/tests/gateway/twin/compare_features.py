@@ -12,7 +12,7 @@ import hosts
 import table
 from differences import values
 from features import FEATURES
-from rig import STATE, Rig, address, arguments, listener, send, typed
+from rig import STATE, Rig, address, arguments, listener, rule_for, send, typed
 from stage import Failure, until
 
 LOG = {
@@ -70,8 +70,7 @@ class Twins(Rig):
             clusters.append(self.cluster(name, feature.hosts) | feature.cluster)
             if feature.second:
                 clusters.append(self.cluster(f"{name}-2", feature.second))
-            rule = {"name": feature.rule_name, "paths": [path], "client": {"fixed": "shop"}, "key": {"required": False}}
-            rules[path] = rule | feature.rule
+            rules[path] = rule_for(feature.rule_name, path) | feature.rule
         filters = [feature.filter for feature in features if feature.filter]
         self.write(file, [listener("edge", self.port, virtual_hosts, filters, **settings), *listeners], clusters)
         (self.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": list(rules.values())}))

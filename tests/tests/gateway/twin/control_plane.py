@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 import table
 from hosts import Server
 from policies import HEDGING, ONLY_GET, PER_TRY, RETRIES
-from rig import STATE, Rig, address, arguments, http_options, send
+from rig import STATE, Rig, address, arguments, http_options, rule_for, send
 from snippets import snippet, snippets
 from stage import Failure, Handler, run, until
 
@@ -50,7 +50,7 @@ def manager_of(listener):
 
 
 class Site:
-    """An Envoy with its control plane. `form` is `ads`, `delta`, `files`, or `inline` for files without RDS."""
+    """An Envoy with its control plane. `form` is `ads`, `delta` or `files`."""
 
     def __init__(self, rig, form, has_latchkey):
         self.rig, self.form, self.has_latchkey = rig, form, has_latchkey
@@ -62,7 +62,7 @@ class Site:
         self.action = {"cluster": "blue", "timeout": "30s"}
         self.earlier_routes = []
         self.clusters, self.endpoints = {"blue": {}}, {"blue": "blue-1", "green": "green"}
-        rules = [{"name": "api", "paths": ["/v1/"], "client": {"fixed": "shop"}}]
+        rules = [rule_for("api", "/v1/")]
         (rig.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": rules}))
 
         self.start_control_plane()
@@ -115,7 +115,7 @@ class Site:
         routes = {"name": "api", "virtual_hosts": [{"name": "api", "domains": ["*"], "routes": [*self.earlier_routes, route]}]}
         listener = copy.deepcopy(self.listener)
         manager_of(listener)["rds"]["config_source"] = self.source("rds")
-        if self.form == "inline":
+        if self.rig.options.inline:
             del manager_of(listener)["rds"]
             manager_of(listener)["route_config"] = routes
 
@@ -260,7 +260,7 @@ def most_runs_under(site, of_route, of_cluster):
 def problems_of_check(site):
     """The check of the running Envoy is content, until a copy is old or Latchkey's cluster comes by CDS."""
     problems = [f"check has {it}" for it in site.findings() if it["severity"] == "error" or it["id"] == "cluster-from-cds"]
-    if site.form == "inline":
+    if site.rig.options.inline:
         problems += problems_of_draining(site)
         site.apply_routes([tenant_route("own")])
         problems += [f"check has {it}" for it in site.findings() if it["severity"] == "error"]
@@ -324,7 +324,8 @@ def play(options, has_latchkey):
 
 def main():
     parser = arguments(__doc__)
-    parser.add_argument("--form", choices=["ads", "delta", "files", "inline"], required=True)
+    parser.add_argument("--form", choices=["ads", "delta", "files"], required=True)
+    parser.add_argument("--inline", action="store_true", help="put the routes into the listener, in place of RDS")
     parser.add_argument("--ads", help="the program in the folder `ads`")
     options = parser.parse_args()
     (plain, plain_runs, _), (guarded, guarded_runs, of_check) = play(options, False), play(options, True)

@@ -5,7 +5,7 @@ from collections import defaultdict
 from uuid import uuid4
 
 import hosts
-from rig import STATE, Rig, address, arguments, listener, send
+from rig import STATE, Rig, address, arguments, listener, rule_for, send
 from stage import until
 
 # For each cluster: its host, its route's action, and its rule's `execute`.
@@ -22,7 +22,7 @@ def write_files(rig):
     for name, (host, action, execute) in CASES.items():
         endpoint = address(hosts.start(rig, host, defaultdict(list)))
         routes.append({"match": {"prefix": f"/{name}/"}, "route": {"cluster": name, **action}})
-        rules.append({"name": name, "paths": [f"/{name}/"], "client": {"fixed": "shop"}, "execute": execute})
+        rules.append(rule_for(name, f"/{name}/", execute=execute))
         clusters.append({
             "name": name,
             "load_assignment": {"cluster_name": name, "endpoints": [{"lb_endpoints": [{"endpoint": endpoint}]}]},

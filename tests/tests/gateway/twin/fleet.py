@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import stripe
-from rig import SAFE_RETRIES, STATE, Rig, address, answers, listener, send
+from rig import SAFE_RETRIES, STATE, Rig, address, answers, listener, rule_for, send
 from stage import Failure, until
 
 HERE = Path(__file__).parent
@@ -114,11 +114,10 @@ class Fleet(Rig):
             clusters.append({"name": kind, "load_assignment": {"cluster_name": kind, "endpoints": endpoints}})
         listeners = [listener("edge", self.port, host("120s")), listener("patient", self.patient_port, host("0s"))]
         self.write("envoy.json", listeners, clusters)
-        result = self.into("envoy.json", "--path", "/pay/", "--client-fixed", "shop")
+        (self.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": [rule_for("pay", "/pay/")]}))
+        result = self.into("envoy.json", "--config", "rules.json")
         if result.returncode:
             raise Failure(result.stderr.decode())
-        guarded = json.loads(result.stdout, object_hook=with_state_timeout)
-        (self.folder / "guarded-envoy.json").write_text(json.dumps(guarded))
         return result.stderr.decode()
 
     def use(self, file):
@@ -168,11 +167,3 @@ class Fleet(Rig):
             finally:
                 hold.unlink()
             result.result()
-
-
-def with_state_timeout(message):
-    if message.get("@type", "").endswith("StringValue") and '"rules"' in message["value"]:
-        config = json.loads(message["value"])
-        config["state"] = config.get("state", {}) | STATE
-        message["value"] = json.dumps(config)
-    return message

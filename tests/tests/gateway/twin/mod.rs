@@ -68,7 +68,7 @@ fn payments_follow_changes_in_files_with_rds() -> anyhow::Result<()> {
 
 #[test]
 fn payments_follow_changes_in_files_with_routes_in_the_listener() -> anyhow::Result<()> {
-    output(script("control_plane.py", Vec::new())?.arg("--form=inline")).map(drop)
+    output(script("control_plane.py", Vec::new())?.args(["--form=files", "--inline"])).map(drop)
 }
 
 #[test]
@@ -80,9 +80,9 @@ fn payments_follow_changes_of_go_control_plane() -> anyhow::Result<()> {
     go.current_dir(Path::new(TESTS).join("twin/ads")).env("CGO_ENABLED", "0");
     output(go.args(["build", "-buildvcs=false", "-o"]).arg(&program))?;
 
-    for form in ["ads", "delta"] {
+    for form in [&["--form=ads"][..], &["--form=delta"], &["--form=ads", "--inline"]] {
         let mut python = script("control_plane.py", Vec::new())?;
-        output(python.args(["--form", form, "--ads"]).arg(&program))?;
+        output(python.args(form).arg("--ads").arg(&program))?;
     }
     Ok(())
 }

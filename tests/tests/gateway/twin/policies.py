@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import hosts
 import table
-from rig import OPTIONS, STATE, Rig, address, arguments, http_options, listener, send
+from rig import OPTIONS, STATE, Rig, address, arguments, http_options, listener, rule_for, send
 from stage import Failure, run, until
 
 RETRIES = {"retry_policy": {"retry_on": "5xx", "num_retries": 5}}
@@ -61,7 +61,7 @@ def write_files(rig, cases, received):
             action["timeout"] = "1.2s"
         clusters.append(cluster | http_options(**({} if comes_after_into(mode, policy) else policy.get("cluster", {}))))
     rig.write("envoy.json", [listener("edge", rig.port, virtual_hosts, use_remote_address=True)], clusters)
-    rules = [{"name": mode, "paths": [f"/{mode}/"], "client": {"fixed": "shop"}, "execute": MODES[mode]} for mode in MODES]
+    rules = [rule_for(mode, f"/{mode}/", execute=MODES[mode]) for mode in MODES]
     (rig.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": rules}))
     result = rig.into("envoy.json", "--config", "rules.json")
     if result.returncode or rb'\"direct\": true' not in result.stdout:

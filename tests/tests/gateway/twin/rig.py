@@ -8,6 +8,7 @@ import socket
 import tempfile
 from pathlib import Path
 
+from snippets import guide_rule
 from stage import Failure, Message, run, running, until
 
 TYPES = "type.googleapis.com/envoy.extensions."
@@ -25,6 +26,11 @@ def arguments(description):
         parser.add_argument(program, required=True)
     parser.add_argument("--keep", help="keep files and logs in a new folder inside this one")
     return parser
+
+
+def rule_for(name, path, **fields):
+    """The guide's rule, for the one client of these tests."""
+    return guide_rule(name=name, paths=[path], client={"fixed": "shop"}, **fields)
 
 
 def typed(name, kind, **settings):

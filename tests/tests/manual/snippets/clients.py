@@ -33,11 +33,6 @@ class Clients(Case):
         self.change({"rules": [rule(snippet("docs/filter.md", "previous", "json"))]})
         self.replays("key", headers={"x-client-id": "alice", "x-tenant": "acme"})
 
-    def test_only_the_same_credential_gets_a_replay(self):
-        self.guard(snippet("docs/identify.md", "Your service checks logins", "json"), filters=NO_LOGIN)
-        self.runs_once("key")
-        self.rejects("key-reused", "key", headers=login(sub="bob"))
-
     def test_an_api_key_overwrites_the_name_that_a_client_sends(self):
         self.guard(BY_HEADER, filters=snippet("docs/identify.md", "By header", "yaml"))
         credential = {"x-api-key": "replace-with-a-long-random-key"}

@@ -1,7 +1,8 @@
 //! The rules, settings and proxies' lines that a reader copies do what their pages say.
 //! The Python modules next to this file take them from the pages, and try them through Envoy.
 
-use std::path::Path;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use latchkey_harness::postgres::PostgresServer;
@@ -17,6 +18,11 @@ fn unittest(modules: &[&str]) -> anyhow::Result<Command> {
     python.env("PYTHONPATH", root.join("tests/pages"));
     python.env("LATCHKEY", tools.latchkey).env("LATCHKEY_ENVOY", tools.envoy);
     Ok(python)
+}
+
+/// A `PYTHONPATH` that has these `modules` too.
+fn with_pages(modules: PathBuf) -> anyhow::Result<OsString> {
+    Ok(std::env::join_paths([Path::new(ROOT).join("tests/pages"), modules])?)
 }
 
 #[test]
@@ -47,6 +53,26 @@ fn haproxy_repeats_no_request_over_http1() -> anyhow::Result<()> {
 #[test]
 fn rules_and_envoys_lines_do_what_their_pages_say() -> anyhow::Result<()> {
     output(&mut unittest(&["keys", "clients", "orders", "execution", "routes"])?).map(drop)
+}
+
+#[test]
+fn the_first_rule_fits_an_ordinary_api_also_one_that_checks_its_own_tokens() -> anyhow::Result<()> {
+    output(&mut unittest(&["first_rule", "own_tokens"])?).map(drop)
+}
+
+#[test]
+fn real_sdks_get_the_result_of_a_slow_request_under_the_first_rule() -> anyhow::Result<()> {
+    let libraries = fetched(&["libraries"])?;
+    let mut tests = unittest(&["sdks"])?;
+    tests.env("NODE", fetched(&["node-22"])?).env("NODE_PATH", libraries.join("node_modules"));
+    output(tests.env("PYTHONPATH", with_pages(libraries)?)).map(drop)
+}
+
+#[test]
+fn responses_fit_the_openapi_components_of_the_clients_page() -> anyhow::Result<()> {
+    // The tools for Kubernetes' manifests include a reader of YAML, and a validator of JSON Schema.
+    let modules = with_pages(fetched(&["kubernetes"])?)?;
+    output(unittest(&["contract"])?.env("PYTHONPATH", modules)).map(drop)
 }
 
 #[test]

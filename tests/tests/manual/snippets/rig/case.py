@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
 from .client import call, login
-from .envoy import ENVOY, Envoy
+from .envoy import ENVOY, Envoy, address
 from .programs import LATCHKEY, Programs, until
 from .server import Server
 from .service import Reply, Service, crash
@@ -63,18 +63,21 @@ class Case(unittest.TestCase):
         """Keeps the stored keys."""
         self.port = self.envoy.listen({"namespace": self.namespace, "state": {"timeout_ms": 2000}} | config, **listener)
 
-    def add_filter_to(self, envoy_file, only_rule):
-        """Starts another Envoy, with the file that `--into` makes."""
+    def add_filter_to(self, envoy_file, only_rule, **settings):
+        """Starts another Envoy, with the file that `--into` makes. Returns its programs."""
         gateway = Programs()
         self.addCleanup(gateway.close)
         self.port = gateway.reserve_port()
         file = gateway.write("envoy.yaml", envoy_file)
-        gateway.write("rules.json", json.dumps({"namespace": uuid.uuid4().hex[:12], "rules": [only_rule]}))
+        gateway.write("rules.json", json.dumps({"namespace": uuid.uuid4().hex[:12], "rules": [only_rule], **settings}))
         gateway.run(LATCHKEY, "envoy-config", "--into", "envoy.yaml", "--config", "rules.json", "--write")
 
         for usual, port in {10000: self.port, 8080: self.service.server_port, 7070: self.server.port}.items():
             file.write_text(file.read_text().replace(f"port_value: {usual}", f"port_value: {port}"))
-        gateway.start("envoy", [*ENVOY, "-c", file], self.port)
+        gateway.admin_port = gateway.reserve_port()
+        admin = json.dumps({"admin": address(gateway.admin_port)})
+        gateway.start("envoy", [*ENVOY, "-c", file, "--config-yaml", admin], self.port)
+        return gateway
 
     def send_once(self, key, body="{}", path="/payments", method="POST", headers=None, tls=None):
         headers = {"idempotency-key": key, "host": "localhost", **login(sub="alice"), **(headers or {})}

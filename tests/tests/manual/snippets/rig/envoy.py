@@ -40,6 +40,11 @@ def cluster(name, port):
     return {"name": name, "connect_timeout": "60s", "load_assignment": {"cluster_name": name, "endpoints": endpoints}}
 
 
+def count(admin_port, name):
+    lines = call(admin_port, "GET", f"/stats?filter={name}$").text.splitlines()
+    return sum(int(line.rpartition(":")[2]) for line in lines)
+
+
 class Envoy(Programs):
     def launch(self, server_port, service_port, *clusters):
         self.admin_port, self.proxy_port = self.reserve_port(), self.reserve_port()
@@ -62,8 +67,7 @@ class Envoy(Programs):
         until("Envoy is ready", lambda: call(self.admin_port, "GET", "/ready").status == 200)
 
     def count(self, name):
-        lines = call(self.admin_port, "GET", f"/stats?filter={name}$").text.splitlines()
-        return sum(int(line.rpartition(":")[2]) for line in lines)
+        return count(self.admin_port, name)
 
     def listen(self, config, filters=None, host=TO_SERVICE, chain=""):
         """Takes the filter's configuration, and lines of YAML for three places. Returns the new port."""

@@ -29,8 +29,11 @@ class Server(Programs):
         headers = {"authorization": f"Bearer {self.token}"} | (headers or {})
         return call(self.admin_port, "GET" if body is None else "POST", f"/api/v1{path}", body, headers, tls)
 
+    def command(self, *arguments):
+        command = [LATCHKEY, *arguments, "--server", f"http://127.0.0.1:{self.admin_port}"]
+        return self.run(*command, check=False, LATCHKEY_ADMIN_TOKEN=self.token)
+
     def operate(self, *arguments):
         """Runs an operator's command, and returns its JSON, or None if it fails."""
-        command = [LATCHKEY, *arguments, "--json", "--server", f"http://127.0.0.1:{self.admin_port}"]
-        done = self.run(*command, check=False, LATCHKEY_ADMIN_TOKEN=self.token)
+        done = self.command(*arguments, "--json")
         return json.loads(done.stdout) if done.returncode == 0 else None

@@ -18,7 +18,7 @@ class Request:
 @dataclass
 class Reply:
     status: int = 201
-    body: dict = field(default_factory=dict)
+    body: dict | bytes = field(default_factory=dict)
     headers: dict = field(default_factory=dict)
 
     def __call__(self, _request):
@@ -44,14 +44,14 @@ class Handler(BaseHTTPRequestHandler):
             self.close_connection = True
             return
 
-        text = json.dumps(reply.body).encode()
+        text = reply.body if isinstance(reply.body, bytes) else json.dumps(reply.body).encode()
         self.send_response(reply.status)
         for name, value in {"content-type": "application/json", "content-length": len(text), **reply.headers}.items():
             self.send_header(name, value)
         self.end_headers()
         self.wfile.write(text)
 
-    do_GET = do_PUT = do_POST
+    do_GET = do_PUT = do_DELETE = do_POST
 
     def handle(self):
         with suppress(ConnectionError):

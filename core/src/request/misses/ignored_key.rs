@@ -1,0 +1,61 @@
+//! Finds a request that asks for protection with a key, which its rule ignores: the request has
+//! another method, or has its key in another header.
+
+use super::{CHANGING, first_header};
+use crate::config::Rule;
+use crate::request::headers::ours;
+use crate::wire::TEXT_BYTES_MAX;
+
+/// The headers in which clients commonly send a key.
+const USUAL_KEY_HEADERS: [&str; 2] = [ours::KEY, "x-idempotency-key"];
+
+/// The values with which a rule would guard a request whose key it has ignored. At least one of
+/// them is not empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IgnoredKey {
+    /// The new `match.methods`, with spaces between them. Empty if the rule has the method.
+    pub methods: String,
+    /// The new `key.also`, with spaces between them. Empty if the rule reads the key's header.
+    pub also: String,
+}
+
+impl IgnoredKey {
+    /// The most values for one rule: for each method or none, and for each header or none.
+    pub const KINDS_MAX: usize = (CHANGING.len() + 1) * (USUAL_KEY_HEADERS.len() + 1);
+
+    /// For a request with this changing `method`, and with the host and path of `rule`. `None` if
+    /// the request has no key, or if the rule takes no keys from clients' headers.
+    pub(super) fn of<T: AsRef<[u8]>>(
+        rule: &Rule,
+        method: &str,
+        headers: &[(T, T)],
+    ) -> Option<Self> {
+        let own_headers = &rule.key.headers;
+        if own_headers.is_empty() || rule.is_for_events() {
+            return None;
+        }
+
+        let mut needed = Self::default();
+        if !own_headers.iter().any(|name| first_header(headers, name).is_some()) {
+            let sent = usual_key_header(headers)?;
+            // The first of the rule's headers is `key.header`.
+            let also = own_headers.iter().skip(1).map(String::as_str).chain([sent]);
+            needed.also = also.collect::<Vec<_>>().join(" ");
+        }
+
+        let own_methods = &rule.matches.methods;
+        if !own_methods.iter().any(|own| own.eq_ignore_ascii_case(method)) {
+            needed.methods = format!("{} {method}", own_methods.join(" "));
+        }
+
+        // A server refuses a whole report if one of its texts is too long.
+        let fits_report = needed.methods.len().max(needed.also.len()) <= TEXT_BYTES_MAX;
+        (needed != Self::default() && fits_report).then_some(needed)
+    }
+}
+
+/// The request's header with a key, if it has one of the usual ones.
+#[must_use]
+pub fn usual_key_header<T: AsRef<[u8]>>(headers: &[(T, T)]) -> Option<&'static str> {
+    USUAL_KEY_HEADERS.into_iter().find(|name| first_header(headers, name).is_some())
+}

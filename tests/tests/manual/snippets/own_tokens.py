@@ -1,0 +1,129 @@
+"""Both ways of docs/identify.md to guard a service that checks its own tokens."""
+
+import re
+import uuid
+from textwrap import indent
+
+from rig.case import Case, fields
+from rig.envoy import API, NO_LOGIN
+from rig.programs import LATCHKEY
+from rig.service import Reply, Service, crash
+from snippets import guide_rule, inline, snippet
+
+ASKS = snippet("docs/identify.md", "Let Envoy ask your service", "yaml")
+COMPARES = fields(snippet("docs/identify.md", "Or compare the credential", "json"))
+PATH = "/v1/payouts"
+
+# What `/me` answers for each token.
+CALLERS = {
+    "alice-1": Reply(200, {"team": {"id": 9}, "motto": 'a "{" is no "id": 8', "id": 1}),
+    "alice-2": Reply(200, b'{\n  "id" : 1,\n  "name": "Alice"\n}'),
+    "bob": Reply(200, {"teams": [{"id": 1}], "id": 2}),
+    "ann-lee": Reply(200, {"id": "Ann, Lee"}),
+    "ann-roe": Reply(200, {"id": "Ann, Roe"}),
+    "expired": Reply(401, {"id": 1}),
+    "limited": Reply(429, {"id": 1}),
+    "broken": Reply(500, {"id": 1}),
+    "crashing": crash,
+    "forbidden": Reply(403, {"id": 1}),
+    "guest": Reply(200, {"id": None, "team": {"id": 1}}),
+    "fraction": Reply(200, {"id": 1.5}),
+    "escaped": Reply(200, {"id": '1"2'}),
+    "list": Reply(200, b'[{"id": 1}]'),
+    "page": Reply(200, b'<html>"id": 1,</html>'),
+    "empty": Reply(200, b""),
+}
+
+
+def as_caller(token, **headers):
+    return {"path": PATH, "headers": {"authorization": token and f"Bearer {token}", **headers}}
+
+
+class EnvoyAsks(Case):
+    def setUp(self):
+        super().setUp()
+        logins = Service(lambda request: CALLERS[request.headers["authorization"].removeprefix("Bearer ")](request))
+        self.addCleanup(logins.server_close)
+        self.addCleanup(logins.shutdown)
+
+        # The page's filter takes the place of the API keys. It asks a cluster of its own, so that each call of
+        # the service is a payout.
+        lua = indent(ASKS.replace('"payouts"', '"logins"'), " " * 10)
+        file = re.sub(r" +http_filters:\n.*?hide_credentials: true }\n", lambda _: lua, API, flags=re.DOTALL)
+        cluster = API.partition("  clusters:\n")[2]
+        file += cluster.replace("payouts", "logins").replace("8080", str(logins.server_port))
+        client = fields(inline("docs/identify.md", '"client": { "header": "x-client-id" }'))
+        self.gateway = self.add_filter_to(file, guide_rule(**client), state={"timeout_ms": 2500})
+
+    def test_the_file_passes_a_strict_check(self):
+        self.gateway.run(LATCHKEY, "check", "rules.json", "--envoy", "envoy.yaml", "--strict")
+
+    def test_a_renewed_token_gets_the_replay_and_no_other_caller_does(self):
+        self.runs_once("key", **as_caller("alice-1"))
+        self.replays("key", **as_caller("alice-2"))
+        for other in ("bob", "ann-lee", "ann-roe"):
+            self.runs_once("key", **as_caller(other, **{"x-client-id": "1"}))
+
+    def test_a_stuck_key_names_its_caller_and_runs_with_a_renewed_token_after_its_release(self):
+        key = str(uuid.uuid4())
+        self.holds(key, reply=Reply(500), **as_caller("alice-1"))
+        self.assertEqual(self.find(key)["client"], "1")
+
+        released = self.server.command("keys", "release", key, "--reason", "not in the log", "--yes")
+        self.assertEqual(released.returncode, 0, released)
+        self.assertNotIn("renewed token", released.stderr)
+        self.runs_once(key, **as_caller("alice-2"))
+
+    def test_without_a_sure_name_nothing_runs_and_nothing_is_replayed(self):
+        self.runs_once("key", **as_caller("alice-1"))
+        for status, tokens in [
+            (401, ["expired"]),
+            (503, ["limited", "broken", "crashing"]),
+            (400, [None, "forbidden", "guest", "fraction", "escaped", "list", "page", "empty"]),
+        ]:
+            for token in tokens:
+                response = self.stops("key", **as_caller(token, **{"x-client-id": "1"}))
+                self.assertEqual(response.status, status, token)
+
+    def test_a_request_without_a_key_passes_without_the_name_that_it_has_sent(self):
+        self.runs(None, **as_caller("broken", **{"x-client-id": "1"}))
+        self.assertNotIn("x-client-id", self.service.requests[-1].headers)
+
+
+class RuleCompares(Case):
+    def setUp(self):
+        super().setUp()
+        self.configure({"rules": [guide_rule(**COMPARES)]}, filters=NO_LOGIN)
+
+    def test_only_the_same_credential_gets_a_replay(self):
+        self.runs_once("key", **as_caller("alice-1"))
+        self.rejects("key-reused", "key", **as_caller("bob"))
+
+    def test_a_release_names_the_way_on_for_a_renewed_token(self):
+        key, why = str(uuid.uuid4()), ["--reason", "not in the log", "--yes"]
+        self.holds(key, reply=Reply(500), **as_caller("alice-1"))
+        self.find(key)
+        way_on = inline("docs/identify.md", "latchkey keys delete KEY --if-released")
+        delete = [*way_on.replace("KEY", key).split()[1:], *why]
+
+        preview = self.server.command("keys", "release", key, "--dry-run")
+        self.assertIn(way_on, preview.stdout + preview.stderr)
+        self.assertEqual(self.server.command(*delete).returncode, 1)
+        self.assertEqual(self.server.command("keys", "release", key, *why).returncode, 0)
+        self.rejects("key-reused", key, **as_caller("alice-2"))
+
+        deleted = self.server.command(*delete)
+        self.assertEqual(deleted.returncode, 0, deleted)
+        self.runs_once(key, **as_caller("alice-2"))
+        self.rejects("key-reused", key, **as_caller("alice-1"))
+
+    def test_the_way_on_deletes_no_key_whose_retry_has_run(self):
+        key, why = str(uuid.uuid4()), ["--reason", "not in the log", "--yes"]
+        self.holds(key, reply=Reply(500), **as_caller("alice-1"))
+        self.find(key)
+        self.assertEqual(self.server.command("keys", "release", key, *why).returncode, 0)
+        self.runs(key, **as_caller("alice-1"))
+
+        refused = self.server.command("keys", "delete", key, "--if-released", *why)
+        self.assertIn("a retry has run since", refused.stderr)
+        self.replays(key, **as_caller("alice-1"))
