@@ -30,8 +30,8 @@ const CLAIM: &str = "INSERT INTO inbox (key, fence) VALUES ($1, $2) ON CONFLICT 
      SET fence = CASE WHEN excluded.fence > inbox.fence THEN excluded.fence ELSE inbox.fence END \
      RETURNING fence, response";
 
-/// Gives a key without a name to the first consumer that asks, unless it already has the event
-/// under its name.
+/// Gives the key `$1`, an event's id without a consumer's name, to the consumer `$2` if that key is
+/// new. Returns the key's row, or no row if the consumer has the event under its own key, `$3`.
 const ADOPT: &str = "INSERT INTO inbox (key, fence, consumer) SELECT $1, 0, $2 \
      WHERE NOT EXISTS (SELECT 1 FROM inbox WHERE key = $3) \
      ON CONFLICT (key) DO UPDATE SET consumer = inbox.consumer RETURNING fence, consumer";
@@ -46,7 +46,9 @@ const NOT_MIGRATED: &str = "the tables of latchkey-inbox lack columns that this 
 /// Why a transaction holds a key. Only an effect that commits ties the key to its digest.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
+    /// To run an effect or a step, if the key has no result.
     Run,
+    /// Only to read the result.
     Look,
 }
 
@@ -61,7 +63,7 @@ enum StepMark {
 struct HeldKey {
     /// The highest fence that the key has seen.
     fence: i64,
-    /// The stored result, as JSON.
+    /// The stored result, as JSON. `None` if no attempt has committed one.
     result: Option<String>,
 }
 
@@ -70,7 +72,7 @@ struct HeldKey {
 #[derive(Debug)]
 pub struct Inbox<DB: Database> {
     pool: Pool<DB>,
-    /// The SHA-256 of the request's digest, in hexadecimal.
+    /// The SHA-256 of the request's digest, in hexadecimal. `None` turns off the digest check.
     digest: Option<Arc<str>>,
 }
 
@@ -134,7 +136,7 @@ where
         };
 
         // The commit may have succeeded although its response was lost. This waits for its end.
-        match self.look(attempt).await {
+        match self.read_and_raise_fence(attempt).await {
             Ok(Some(stored)) => read(&stored),
             Ok(None) => Err(Error::RolledBack(cause)),
             Err(Error::Superseded) => Err(Error::Superseded),
@@ -306,7 +308,7 @@ where
     }
 
     /// Returns the stored result. From now on, attempts with a lower fence do nothing.
-    async fn look(&self, attempt: &Attempt) -> Result<Option<String>, Error> {
+    async fn read_and_raise_fence(&self, attempt: &Attempt) -> Result<Option<String>, Error> {
         let (tx, stored) = self.claim(attempt, Purpose::Look).await?;
         tx.commit().await.map_err(|error| Error::Unknown(error.into()))?;
         Ok(stored)

@@ -138,7 +138,7 @@ pub(super) fn read(
     let length = exchange.request.header("content-length").and_then(|length| length.parse().ok());
     entry.request.add_body(&mut exchange.request);
     if let Some(length) = length {
-        exchange.request.compare_with(length);
+        exchange.request.repair_and_mark_if_cut(length);
     }
     if json.len() <= ASSET_BYTES_MAX || !exchange.is_asset() {
         raw_response.add_body(&mut exchange.response);

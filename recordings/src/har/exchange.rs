@@ -103,7 +103,7 @@ impl Message {
     ///
     /// Firefox and mitmproxy write each byte of a binary body as one Latin-1 character. The sign of
     /// that is a body with too many bytes, but exactly `length` characters.
-    pub(super) fn compare_with(&mut self, length: usize) {
+    pub(super) fn repair_and_mark_if_cut(&mut self, length: usize) {
         let text = String::from_utf8_lossy(self.bytes());
         if self.bytes().len() > length
             && text.chars().count() == length

@@ -117,10 +117,12 @@ impl Findings {
     /// Finds a decline that counts as paid, although no request was stopped because of it. A slow
     /// recording can outlast the cooldown that such a decline starts.
     fn differing_successes(&mut self, rule: &Rule, guarded: &[&Step]) {
-        if self.has(StepStopped) || (rule.cooldown_s == 0 && rule.once_per.is_none()) {
+        let has_cooldown = rule.cooldown_s > 0;
+        if self.has(StepStopped) || (!has_cooldown && rule.once_per.is_none()) {
             return;
         }
 
+        // The first success of each action. With a cooldown, all actions share the entry `None`.
         let mut first_successes = BTreeMap::new();
         let declining_calls = calls_that_fail_and_succeed(guarded.iter().copied());
         for step in guarded {
@@ -142,7 +144,7 @@ impl Findings {
             // Compare each success with the first one of the same call. With a cooldown, compare
             // all calls: they share it, so an earlier call that counts as paid would stop the
             // payment.
-            let group = if rule.cooldown_s == 0 { Some(&step.facts.action) } else { None };
+            let group = if has_cooldown { None } else { Some(&step.facts.action) };
             let first = *first_successes.entry(group).or_insert(step);
             self.compare_successes(first, step);
         }

@@ -74,8 +74,10 @@ impl Duplicates {
     /// Stores the suspected duplicates that are not stored yet, and deletes the entries that they
     /// make obsolete. After a failure, `Self::flush` writes them.
     pub async fn note(&self, duplicates: Vec<Duplicate>) {
-        let mut duplicates: Vec<_> =
-            duplicates.into_iter().filter_map(|duplicate| self.within_limit(duplicate)).collect();
+        let mut duplicates: Vec<_> = duplicates
+            .into_iter()
+            .filter_map(|duplicate| self.apply_daily_limit(duplicate))
+            .collect();
         // A session's unknown outcome leaves its list once it is known (`is_withdrawn`), or once an
         // entry that pairs it with a later success replaces it.
         let outdated: BTreeSet<_> = duplicates.iter().filter_map(Duplicate::outdated).collect();
@@ -248,10 +250,10 @@ impl Duplicates {
         Ok(())
     }
 
-    /// Returns `duplicate`, unless its rule is over its daily limit in the list of suspected
-    /// duplicates. The first duplicate above the limit is kept, as a notice that the limit was
-    /// reached.
-    fn within_limit(&self, duplicate: Duplicate) -> Option<Duplicate> {
+    /// Counts `duplicate` against its rule's daily limit, and returns the entry to store. The first
+    /// duplicate above the limit becomes a notice that the limit was reached. Later duplicates are
+    /// only logged, and return `None`.
+    fn apply_daily_limit(&self, duplicate: Duplicate) -> Option<Duplicate> {
         if duplicate.is_withdrawn {
             return Some(duplicate);
         }

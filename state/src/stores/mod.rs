@@ -45,7 +45,8 @@ pub use risks::StoreRisk;
 /// servers.
 pub const KEPT_LONGER_US: u64 = MINUTE_US;
 
-/// The [`Write::void_after`] of a write that may arrive at any time.
+/// The [`Write::void_after`] of a write that may arrive at any time. No clock passes this time, so
+/// a store compares it like any other deadline.
 const NO_DEADLINE: StoreTime = StoreTime(u64::MAX);
 
 /// A key-value store with compare-and-swap.

@@ -3,23 +3,28 @@
 //! A *stamp* is the entry with a store's id and last write time. Each part of a store has one, and
 //! servers advance it every second. A stamp can also mark its store as incomplete, or as *moved*:
 //! its data is now in another store. Servers refuse a store with either mark.
+//!
+//! This file reads and writes entries, stamps and counters. `filling` prepares the destination, and
+//! `audit_log` copies the audit log's rows that were written during the copy.
 
+mod audit_log;
 mod deprecated;
+mod filling;
 
+pub use audit_log::{copy_log_since, latest_block_number};
 pub use deprecated::*;
+pub use filling::Filling;
 
 use std::time::Duration;
 
 use latchkey_core::data_loss::{Found, INTERVAL_US, Loss, StoreStamp};
 use latchkey_core::record::Record;
 use latchkey_core::record::counter::{Counter, Counts};
-use latchkey_core::time::{MINUTE_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::encode_record;
 
 use crate::formats::records;
 use crate::formats::stamps::{refusal, stamp_entry, stamp_in, stamps_of};
-use crate::stores::clock::wall_time;
-use crate::tables::Log;
 use crate::{
     Change, Collection, Cursor, Entry, Inventory, Kept, Name, Store, StoreError, Swapped, Value,
     Version, Write,
@@ -33,22 +38,11 @@ const PAGE_SIZE: usize = 256;
 /// store.
 const QUIET_PERIOD: Duration = Duration::from_micros(3 * INTERVAL_US);
 
-/// An entry of the audit log is covered by a signed block of the log's chain within this time, in
-/// µs.
-const BLOCK_DELAY_US: u64 = MINUTE_US;
-
 /// All entries of a store, page by page.
 pub struct Pages<'a> {
     store: &'a dyn Inventory,
+    /// Where the next page begins. `None` after the last page, or after an error.
     next: Option<Cursor>,
-}
-
-/// The destination store of a copy or restore in progress. Servers do not use it before
-/// [`Self::finish`].
-pub struct Filling<'a> {
-    store: &'a dyn Inventory,
-    /// The stamp that marks the store as incomplete meanwhile.
-    mark: StoreStamp,
 }
 
 /// An entry that [`put`] still has to write.
@@ -81,92 +75,6 @@ impl<'a> Pages<'a> {
     }
 }
 
-// === impl Filling ===
-
-impl<'a> Filling<'a> {
-    /// Like [`Self::begin_from`], without a source.
-    ///
-    /// # Errors
-    /// If the store cannot be read or written.
-    pub async fn begin(store: &'a dyn Inventory) -> Result<Option<Self>, StoreError> {
-        Self::begin_from(store, None).await
-    }
-
-    /// Prepares `store` to receive a copy: marks it as incomplete, and empties it. Returns `None`
-    /// if a server uses it or it has keys, tokens or an audit log, unless an interrupted copy has
-    /// left them.
-    ///
-    /// If `store` has moved, only its own data may come back: `source` must have all that `store`
-    /// had. Any other source is an error.
-    ///
-    /// # Errors
-    /// If the store cannot be read or written.
-    pub async fn begin_from(
-        store: &'a dyn Inventory,
-        source: Option<&Found>,
-    ) -> Result<Option<Self>, StoreError> {
-        let stamps = stamps_of(store).await?;
-        if let Some(address) = stamps.iter().find_map(|stamp| stamp.moved_to.as_ref()) {
-            ensure_moves_back(store, address, source).await?;
-        }
-
-        let is_interrupted_copy = stamps.iter().any(|stamp| stamp.incomplete);
-        if !is_interrupted_copy && is_in_use(store).await? {
-            return Ok(None);
-        }
-
-        Self::empty(store, &stamps).await.map(Some)
-    }
-
-    /// Like [`Self::begin`], for a store that you have `judged` to be an old copy. Returns `None`
-    /// if a server has used the store since.
-    ///
-    /// # Errors
-    /// If the store cannot be read or written.
-    pub async fn replace(
-        store: &'a dyn Inventory,
-        judged: &Found,
-    ) -> Result<Option<Self>, StoreError> {
-        let stamps = stamps_of(store).await?;
-        if is_served(store).await? || find(store).await?.stamp != judged.stamp {
-            return Ok(None);
-        }
-        Self::empty(store, &stamps).await.map(Some)
-    }
-
-    /// Marks `store` as incomplete, and deletes its entries. Fails first if its `stamps` have
-    /// changed.
-    async fn empty(store: &'a dyn Inventory, stamps: &[StoreStamp]) -> Result<Self, StoreError> {
-        let mut mark = StoreStamp::new(fastrand::u64(..), wall_time());
-        mark.incomplete = true;
-        replace_stamps(store, stamps, &mark).await?;
-
-        let mut pages = Pages::of(store);
-        while let Some(page) = pages.next().await? {
-            for entries in page.chunk_by(|a, b| a.collection == b.collection) {
-                let writes = entries.iter().map(deletion).collect();
-                for result in store.swap(entries[0].collection, writes).await {
-                    result?;
-                }
-            }
-        }
-        Ok(Self { store, mark })
-    }
-
-    /// Completes a copy into this store by writing the store id and last write time from `whole`.
-    /// Servers can then use the store.
-    ///
-    /// # Errors
-    /// If the store cannot be written, or was emptied meanwhile.
-    pub async fn finish(self, whole: &StoreStamp) -> Result<(), StoreError> {
-        let marks = vec![self.mark; self.store.parts()];
-        if stamps_of(self.store).await? != marks {
-            return Err(changed_meanwhile());
-        }
-        replace_stamps(self.store, &marks, whole).await
-    }
-}
-
 // === impl PendingWrite ===
 
 impl PendingWrite {
@@ -175,34 +83,6 @@ impl PendingWrite {
         let change = Change::Put(value, self.entry.kept);
         Write { change, ..Write::check(self.entry.name, self.expected) }
     }
-}
-
-/// Fails unless `source` has all that `store` had when it moved to `address`.
-async fn ensure_moves_back(
-    store: &dyn Inventory,
-    address: &str,
-    source: Option<&Found>,
-) -> Result<(), StoreError> {
-    let moved = find(store).await?;
-    if source.is_some_and(|source| source.includes(&moved)) {
-        return Ok(());
-    }
-
-    Err(StoreError::Unfit(format!(
-        "it has moved to {address}, and only `latchkey store copy --move` from there brings all \
-         keys back. For any other source, name an empty store"
-    )))
-}
-
-/// Whether `store` has data that must not be lost, or a server uses it.
-async fn is_in_use(store: &dyn Inventory) -> Result<bool, StoreError> {
-    let must_not_lose = [Collection::Records, Collection::Tokens, Collection::Audit];
-    Ok(has_any(store, &must_not_lose).await? || is_served(store).await?)
-}
-
-/// The write that deletes `entry`, unless it has changed.
-fn deletion(entry: &Entry) -> Write {
-    Write { change: Change::Delete, ..Write::check(entry.name, Some(entry.value.version)) }
 }
 
 /// The metadata that a copy of `store` inherits: the store's id, last write time and any detected
@@ -363,64 +243,6 @@ pub async fn put(
 pub fn set_record(entry: &mut Entry, record: Record) {
     entry.kept = records::kept(&record);
     entry.value.bytes = encode_record(record);
-}
-
-/// The number of the latest block in the audit log's chain, or 0.
-///
-/// # Errors
-/// If the store cannot be read.
-pub async fn latest_block_number(store: &dyn Store) -> Result<u64, StoreError> {
-    let latest = store.list(Collection::Chain, None, 1).await?;
-    Ok(latest.first().map_or(0, |(name, _)| Log::number(name)))
-}
-
-/// Copies what the audit log has gained since [`latest_block_number`] returned `block_number`.
-///
-/// A scan of the store misses some rows that servers write meanwhile. If it finds a block of the
-/// log's hash chain, but misses an entry that the block signs or the block before, the copy looks
-/// tampered with.
-///
-/// # Errors
-/// If `from` cannot be read, or `to` cannot be written.
-pub async fn copy_log_since(
-    from: &dyn Store,
-    to: &dyn Store,
-    block_number: u64,
-) -> Result<(), StoreError> {
-    // The numbers of blocks and entries are times in µs.
-    let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
-
-    // Copy the audit log's hash chain before its entries. A block is written after the entries that
-    // it signs, so no copied block lacks its entries.
-    copy_rows_since(from, to, Collection::Chain, earliest).await?;
-    copy_rows_since(from, to, Collection::Audit, earliest).await
-}
-
-/// Copies the rows of the log in `collection` whose number is at least `earliest`. A log lists its
-/// latest row first, so the first older row ends the copy.
-async fn copy_rows_since(
-    from: &dyn Store,
-    to: &dyn Store,
-    collection: Collection,
-    earliest: u64,
-) -> Result<(), StoreError> {
-    let mut after = None;
-    loop {
-        let mut page = Vec::new();
-        for (name, value) in from.list(collection, after, PAGE_SIZE).await? {
-            if Log::number(&name) >= earliest {
-                after = Some(name);
-                page.push(Entry { collection, name, value, kept: Kept::Listed });
-            }
-        }
-
-        let is_last_page = page.len() < PAGE_SIZE;
-        let always_overwrite = |_: &mut Entry, _: &Value| true;
-        put(to, page, always_overwrite).await?;
-        if is_last_page {
-            return Ok(());
-        }
-    }
 }
 
 /// Raises the store's counters to `wanted`, the counters of the store that it was copied from.

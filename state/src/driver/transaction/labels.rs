@@ -37,7 +37,11 @@ impl OtherKeys {
 
     /// If `replies` would run a released key before its label's other keys were read, changes to
     /// [`Self::Needed`] and returns true. The caller must then discard these replies.
-    pub(super) fn demand_for(&mut self, record: Option<&Record>, replies: &[Reply]) -> bool {
+    pub(super) fn mark_needed_if_required(
+        &mut self,
+        record: Option<&Record>,
+        replies: &[Reply],
+    ) -> bool {
         if self.may_be_needed_for(record)
             && decision::begins_attempt(replies)
             && let Some(record) = record

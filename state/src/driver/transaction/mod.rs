@@ -161,7 +161,7 @@ impl<'o> Transaction<'o> {
 
         let expected = content.version();
         let decision = self.decide(content, moment, driver);
-        if self.other_keys.demand_for(decision.record.as_ref(), &decision.replies) {
+        if self.other_keys.mark_needed_if_required(decision.record.as_ref(), &decision.replies) {
             // Discard this decision, and decide again after reading the label's other keys.
             // There is no copy if the value was only a guess, so read the record first.
             let Some(content) = original else { return Some(ask_for_record) };

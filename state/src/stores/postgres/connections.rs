@@ -364,6 +364,7 @@ impl Inner {
         let instance = match row {
             Ok(row) => row.get(0),
             // Postgres refuses the query, so the connection works, but its instance is unknown.
+            // The pool treats all connections with an empty name as reaching the same instance.
             Err(error) if error.as_db_error().is_some() => String::new(),
             Err(error) => return Err(unavailable(&error)),
         };

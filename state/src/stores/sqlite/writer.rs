@@ -61,6 +61,7 @@ enum JobResult {
 /// A handle to the single thread that writes to the SQLite file.
 #[derive(Debug)]
 pub(super) struct Writer {
+    // Both fields are `None` only during `drop`, which takes them to stop the thread.
     jobs: Option<mpsc::Sender<Job>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -73,7 +74,8 @@ struct WriterThread {
     /// Notices if another program, such as `cp`, writes over the file.
     overwrites: OverwriteDetector,
     step_lock: StepLock,
-    /// When to warn if a reader still blocks the WAL checkpoint.
+    /// When to warn if a reader still blocks the WAL checkpoint. `None` if no reader has blocked it
+    /// since it last succeeded.
     reader_warning_due: Option<Instant>,
     failure_logged_at: Option<Instant>,
 }

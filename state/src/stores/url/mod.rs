@@ -3,13 +3,16 @@
 //! `scheme://user:password@host:port,host:port/path?option=value`. Secrets can be in files, which
 //! the options `user_file` and `password_file` name. Errors and logs never show a secret.
 
+mod credentials;
+mod parse;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+pub use self::credentials::{Certificates, Login};
 use crate::StoreError;
 
 /// The URL of a store.
@@ -28,31 +31,11 @@ pub struct StoreUrl {
     pub(super) must_exist: bool,
 }
 
-/// The credentials for a store.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Login {
-    /// The user's name.
-    pub user: Option<String>,
-    /// The user's password.
-    pub password: Option<String>,
-}
-
-/// Certificates in PEM, from the files that the options `ca`, `cert` and `key` name.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Certificates {
-    /// The authorities that may have signed the store's certificate; `None` for the public ones.
-    pub ca: Option<Vec<u8>>,
-    /// Our own certificate and its key.
-    pub own: Option<(Vec<u8>, Vec<u8>)>,
-}
-
 /// The options that every store on a network has.
 pub(super) const COMMON: [&str; 5] = ["user_file", "password_file", "ca", "cert", "key"];
 
+/// The shortest timeout of a [patient](StoreUrl::patient) URL.
 const COMMAND_TIMEOUT_MS: u32 = 30_000;
-
-/// The URL options whose value is a file path, besides those in `COMMON`.
-const OTHER_PATHS: [&str; 4] = ["sslrootcert", "sslcert", "sslkey", "host"];
 
 /// The options that choose a store, with their defaults.
 const ADDRESS_OPTIONS: [(&str, &str); 4] =
@@ -188,160 +171,11 @@ impl StoreUrl {
             tracing::warn!(store = %self, "the option `{option}` has no effect, because {reason}");
         }
     }
-
-    /// The credentials for the store, from the URL or from the files that it names.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
-    pub fn login(&self) -> Result<Login, StoreError> {
-        Ok(Login {
-            user: self.read_secret("user_file")?.or_else(|| self.user.clone()),
-            password: self.read_secret("password_file")?.or_else(|| self.password.clone()),
-        })
-    }
-
-    /// Reads the file that `option` names, and trims line breaks from its end. `None` if the URL
-    /// lacks the option.
-    fn read_secret(&self, option: &str) -> Result<Option<String>, StoreError> {
-        let Some(path) = self.option(option) else { return Ok(None) };
-        let text = String::from_utf8(read(path)?).map_err(|_| cannot_read(path, "not text"))?;
-        Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned()))
-    }
-
-    /// The certificates for TLS.
-    ///
-    /// # Errors
-    /// If a file cannot be read, or only one of `cert` and `key` is there.
-    pub fn certificates(&self) -> Result<Certificates, StoreError> {
-        let mut ca_path = self.option_or_alias("ca", "sslrootcert")?;
-        // In libpq, `system` is no file, but means the system's authorities.
-        if self.option("sslrootcert") == Some("system") {
-            ca_path = None;
-        }
-
-        let cert_path = self.option_or_alias("cert", "sslcert")?;
-        let key_path = self.option_or_alias("key", "sslkey")?;
-        let own = match (cert_path, key_path) {
-            (Some(cert_path), Some(key_path)) => Some((read(cert_path)?, read(key_path)?)),
-            (None, None) => None,
-            _ => return Err(StoreError::Unfit("use the options `cert` and `key` together".into())),
-        };
-
-        let ca = ca_path.map(read).transpose()?;
-        Ok(Certificates { ca, own })
-    }
-
-    /// The value of the option `name`, which libpq calls `alias`. Fails if the URL has both.
-    fn option_or_alias(&self, name: &str, alias: &str) -> Result<Option<&str>, StoreError> {
-        match (self.option(name), self.option(alias)) {
-            (Some(_), Some(_)) => Err(StoreError::Unfit(format!(
-                "use only one of the options `{name}` and `{alias}`"
-            ))),
-            (value, alias_value) => Ok(value.or(alias_value)),
-        }
-    }
 }
 
 /// Whether the option is one of [`ADDRESS_OPTIONS`], and differs from its default.
 fn is_part_of_address(name: &str, value: &str) -> bool {
     ADDRESS_OPTIONS.iter().any(|(option, default)| *option == name && *default != value)
-}
-
-fn read(path: &str) -> Result<Vec<u8>, StoreError> {
-    std::fs::read(path).map_err(|error| cannot_read(path, &error.to_string()))
-}
-
-fn cannot_read(path: &str, why: &str) -> StoreError {
-    StoreError::Unfit(format!("cannot read {}: {why}", Path::new(path).display()))
-}
-
-impl FromStr for StoreUrl {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (scheme, rest) = text.split_once(':').ok_or("it has no scheme")?;
-        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        // An unescaped `?` in a password makes its rest look like a query, which later errors would
-        // leak.
-        if scheme != "sqlite" && query.split('&').any(ends_a_login) {
-            return Err("it has an `@` after a `?`. In a password, write `?` as `%3F`");
-        }
-        let options = parse_options(query)?;
-
-        let scheme = scheme.to_owned();
-        if scheme == "sqlite" {
-            // A file path is not percent-decoded.
-            return Ok(Self { scheme, path: rest.to_owned(), options, ..Self::default() });
-        }
-
-        let rest = rest.strip_prefix("//").ok_or("it has no `//` after the scheme")?;
-        // A password may hold a slash or an `@`, so the last `@` counts.
-        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
-        // Messages show the hosts and the path, so a connection string of another format must not
-        // end up there.
-        if rest.to_ascii_lowercase().contains("password=") {
-            return Err("it has `password=` before any `?`. Use the option `password_file`");
-        }
-
-        let Login { user, password } = parse_login(login)?;
-
-        let (hosts, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let hosts = hosts
-            .split(',')
-            .filter(|host| !host.is_empty())
-            .map(parse_host)
-            .collect::<Result<_, _>>()?;
-
-        Ok(Self { scheme, hosts, path: decode(path)?, user, password, options, must_exist: false })
-    }
-}
-
-fn decode(text: &str) -> Result<String, &'static str> {
-    let decoded = percent_decode_str(text).decode_utf8().map_err(|_| "it is not UTF-8")?;
-    Ok(decoded.into_owned())
-}
-
-/// Parses `user:password`. An empty user or password counts as missing.
-fn parse_login(text: &str) -> Result<Login, &'static str> {
-    let (user, password) = text.split_once(':').unwrap_or((text, ""));
-    let user = decode(user)?;
-    let password = decode(password)?;
-    Ok(Login {
-        user: (!user.is_empty()).then_some(user),
-        password: (!password.is_empty()).then_some(password),
-    })
-}
-
-fn parse_options(query: &str) -> Result<BTreeMap<String, String>, &'static str> {
-    let mut options = BTreeMap::new();
-    for option in query.split('&').filter(|option| !option.is_empty()) {
-        let (name, value) = option.split_once('=').ok_or("an option has no value")?;
-        options.insert(decode(name)?, decode(value)?);
-    }
-    Ok(options)
-}
-
-/// Whether this query option has an `@` outside a file path, and so may be the end of
-/// `user:password@`.
-fn ends_a_login(option: &str) -> bool {
-    let name = option.split_once('=').map_or(option, |(name, _)| name);
-    option.contains('@') && !COMMON.contains(&name) && !OTHER_PATHS.contains(&name)
-}
-
-/// A host and its port. An IPv6 address is in brackets.
-fn parse_host(text: &str) -> Result<(String, Option<u16>), &'static str> {
-    let (host, port) = if let Some(bracketed) = text.strip_prefix('[')
-        && let Some((host, rest)) = bracketed.split_once(']')
-    {
-        (host, rest.strip_prefix(':'))
-    } else if let Some((host, port)) = text.rsplit_once(':') {
-        (host, Some(port))
-    } else {
-        (text, None)
-    };
-
-    let port = port.map(str::parse).transpose().map_err(|_| "a port is not a number")?;
-    Ok((host.to_owned(), port))
 }
 
 /// Shows the URL without user, password and options.
