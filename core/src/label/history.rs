@@ -64,6 +64,15 @@ pub struct LabelGroup {
     pub successes_left_out: u64,
 }
 
+/// The result of [`LabelHistory::update`].
+#[derive(PartialEq, Eq)]
+enum Update {
+    Replaced,
+    /// The list already has this state of the key, or a newer one.
+    Unchanged,
+    NotListed,
+}
+
 const fn is_zero(count: &u64) -> bool {
     *count == 0
 }
@@ -79,7 +88,7 @@ impl LabelGroup {
         let is_complete = shared.clients_complete_from_us.is_some_and(|from_us| from_us <= now.0);
 
         for key in own.keys.iter().chain(&own.latest_success) {
-            if shared.update(key).is_none() {
+            if shared.update(key) == Update::NotListed {
                 shared.keys.push(key.clone());
             }
         }
@@ -122,8 +131,10 @@ impl LabelHistory {
     /// Keys that do not fit into a full list change it at most once a day. So a label that all
     /// payments share, such as a shop's name, causes no write contention.
     pub fn add(&mut self, key: &LabelledKey) -> bool {
-        if let Some(has_changed) = self.update(key) {
-            return has_changed;
+        match self.update(key) {
+            Update::Replaced => return true,
+            Update::Unchanged => return false,
+            Update::NotListed => {}
         }
 
         let has_overflowed = self.overflows_until_us.is_some();
@@ -180,8 +191,10 @@ impl LabelHistory {
     /// A full list evicts a declined key if it has one. Otherwise it counts the successful keys
     /// that do not fit, and keeps only the latest of them.
     pub fn add_for_client(&mut self, key: &LabelledKey) -> bool {
-        if let Some(has_changed) = self.update(key) {
-            return has_changed;
+        match self.update(key) {
+            Update::Replaced => return true,
+            Update::Unchanged => return false,
+            Update::NotListed => {}
         }
 
         let has_overflowed = self.overflows_until_us.is_some();
@@ -246,15 +259,16 @@ impl LabelHistory {
         })
     }
 
-    /// Replaces the indexed state of `key` if `key` is newer, and returns whether it did. `None` if
-    /// the key is not in its label's list yet.
-    fn update(&mut self, key: &LabelledKey) -> Option<bool> {
-        let known = self.keys.iter_mut().find(|known| known.identity == key.identity)?;
-        let is_later = key.is_later_than(known);
-        if is_later {
-            known.clone_from(key);
+    /// Replaces the listed state of `key` if `key` is newer. Never adds a key.
+    fn update(&mut self, key: &LabelledKey) -> Update {
+        let Some(known) = self.keys.iter_mut().find(|known| known.identity == key.identity) else {
+            return Update::NotListed;
+        };
+        if !key.is_later_than(known) {
+            return Update::Unchanged;
         }
-        Some(is_later)
+        known.clone_from(key);
+        Update::Replaced
     }
 
     /// Extends the retention of the label's list of keys to cover a key that did not fit. Returns

@@ -107,6 +107,7 @@ fn release(
     // `attempts_max` limits the `sent` attempts, less those that the service has `closed`.
     record.sent = 0;
     record.closed = 0;
+    // The time 0 has always passed, so the retry may run at once.
     let not_before = StoreTime(0);
     record.enter(State::Retryable { last_status, not_before, unknown, released: true }, env);
     Step::changed(Some(record), Reply::Operator(OperatorReply::Released))

@@ -23,7 +23,8 @@ use super::memory::Ledger;
 use crate::request::{Digests, Guarded, Send, add_deliveries, header_bytes};
 use crate::responses::{HttpResponse, ResponseFacts};
 
-/// The `answer_by_us` of a [`Stage::Reporting`] that has no deadline to watch any more.
+/// The `answer_by_us` of a [`Stage::Reporting`] whose outcome must not count as unstored: it was
+/// counted already, or the report is about a response that came after the timeout.
 pub(super) const NO_DEADLINE: u64 = u64::MAX;
 
 /// One request, from its claim to the report of its outcome.
@@ -60,7 +61,7 @@ pub(super) struct Execution {
     pub(super) claim: Claim,
     /// When the whole request had arrived, on our clock.
     pub(super) arrived_us: u64,
-    /// When the latest call to the upstream began.
+    /// When the latest call to the upstream began. 0 before the first call.
     pub(super) called_us: u64,
     /// How much time the worker had lost when the client began to wait for the server. What it
     /// loses after that does not count against the server.
@@ -73,7 +74,7 @@ pub(super) struct Execution {
     ticket: Option<Ticket>,
     pub(super) lease: Lease,
     /// When the last operation sent to the server can no longer take effect, on the gateway's
-    /// clock.
+    /// clock. 0 until the first operation is sent.
     pub(super) void_us: u64,
     /// Whether the server has replied that this retry must first be charged to a retry budget,
     /// which is slow. The claim then moves to the queue for retries.
@@ -156,7 +157,7 @@ pub(super) enum Stage {
         report: Report,
         /// The response, until the client gets it.
         response: Option<FreshResponse>,
-        /// When the client stops waiting for the server.
+        /// When the client stops waiting for the server, or [`NO_DEADLINE`].
         answer_by_us: u64,
     },
     /// The execution has reported its timeout, and only waits for a late response from the
@@ -381,7 +382,8 @@ impl Execution {
     /// Whether nothing has gone to the server yet, and the request may wait for that. A session's
     /// request may not: see `admission`.
     pub(super) const fn waits_for_first_call(&self) -> bool {
-        self.void_us == 0 && !self.claim.subject.is_session
+        let has_sent_nothing = self.void_us == 0;
+        has_sent_nothing && !self.claim.subject.is_session
     }
 
     /// Whether a call with the claim has failed or has outlasted its timeout, or a grant has come
@@ -419,7 +421,7 @@ impl Execution {
     /// Whether the claim's lease is still valid, so that the request may go upstream. If not, drops
     /// the ticket, so that the execution claims again instead of renewing: a renewal could restore
     /// a deleted record with an outdated fencing token.
-    pub(super) fn may_send(&mut self, now_us: u64) -> bool {
+    pub(super) fn check_lease_or_drop_ticket(&mut self, now_us: u64) -> bool {
         let has_claim = self.lease.is_valid(now_us);
         if !has_claim {
             self.ticket = None;

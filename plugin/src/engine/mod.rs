@@ -135,7 +135,8 @@ pub struct Engine {
     last_empty_call_us: Option<u64>,
     /// When a call to the server next has to include the list of this gateway's rules.
     next_rule_list_us: u64,
-    /// Whether the latest call got a server's reply. See [`Self::take_server_reached`].
+    /// Whether the latest call got a server's reply. `None` if no call has ended since
+    /// [`Self::take_server_reached`] last read it.
     server_reached: Option<bool>,
     last_warning_us: Option<u64>,
     /// Counts of requests that had no key, or could not claim it, for the next call to the server.

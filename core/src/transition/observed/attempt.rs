@@ -7,6 +7,8 @@
 //! A *run* is such a request, and its *fate* is whether it has taken effect. Under `once_per`, a
 //! record is an order, and has one *try* for each key that has tried to pay it. A plain key's
 //! record is its own only try.
+//!
+//! A run's `result` is `Ok` for any final response, even a decline, and `Err` for a failed attempt.
 
 use crate::fingerprint::later_derived_key;
 use crate::record::attempts::{Attempt, Call, Fate};

@@ -32,7 +32,7 @@ impl Engine {
     pub(super) fn send(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        if !execution.may_send(now_us) {
+        if !execution.check_lease_or_drop_ticket(now_us) {
             return;
         }
 

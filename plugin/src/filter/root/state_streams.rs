@@ -52,9 +52,6 @@ const PAUSE_US: u64 = 1_000_000;
 /// about four minutes. A stream that lasts for [`LIFETIME_US`] resets the backoff.
 const DOUBLINGS_MAX: u32 = 8;
 
-/// The retirement time of a gRPC stream that gets no more calls, although its lifetime is not over.
-const RETIRED_EARLY: u64 = 0;
-
 /// The gRPC status for HTTP's 404 (`http-grpc-status-mapping.md` in the sources of gRPC).
 const UNIMPLEMENTED: u32 = 12;
 
@@ -80,6 +77,8 @@ struct StateStream {
     postponed_us: u64,
     /// From this time on, the gRPC stream is not used for new calls to the server.
     retires_at_us: u64,
+    /// Whether a failure or the server's `GO_AWAY` has retired the stream, whatever its age.
+    is_retired_early: bool,
     /// Whether the server has answered a ping on this gRPC stream. Some proxies break streams: they
     /// stop forwarding a request's body once the response has begun.
     is_proven: bool,
@@ -180,7 +179,7 @@ impl StateStreams {
         let phase = stream.phase;
         // `GO_AWAY` answers no call: the server asks to end the stream after its current call.
         if status == Some(GO_AWAY) || matches!(phase, Phase::Closing) {
-            stream.retires_at_us = RETIRED_EARLY;
+            stream.is_retired_early = true;
             return None;
         }
 
@@ -306,7 +305,7 @@ impl StateStreams {
         for stream in self.open.iter_mut().filter(|stream| stream.is_free()) {
             if stream.is_retired(now_us) {
                 // A stream that has worked for its whole lifetime resets the backoff.
-                let has_lasted = stream.retires_at_us != RETIRED_EARLY;
+                let has_lasted = !stream.is_retired_early;
                 if has_lasted {
                     self.doublings = 0;
                 }
@@ -340,6 +339,7 @@ impl StateStreams {
             phase: Phase::Opening,
             deadline_us: now_us.saturating_add(STEP_TIMEOUT_US),
             retires_at_us: now_us.saturating_add(LIFETIME_US),
+            is_retired_early: false,
             postponed_us: 0,
             is_proven: false,
         });
@@ -379,7 +379,7 @@ impl StateStreams {
     fn pause(&mut self, now_us: u64, pause_us: u64) {
         self.paused_until_us = self.paused_until_us.max(now_us.saturating_add(pause_us));
         for stream in &mut self.open {
-            stream.retires_at_us = RETIRED_EARLY;
+            stream.is_retired_early = true;
         }
     }
 }
@@ -390,7 +390,7 @@ impl StateStream {
     }
 
     const fn is_retired(&self, now_us: u64) -> bool {
-        now_us >= self.retires_at_us
+        self.is_retired_early || now_us >= self.retires_at_us
     }
 
     const fn accepts_calls(&self, now_us: u64) -> bool {

@@ -31,21 +31,22 @@
 //!
 //! Each request of a login session waits alone, because only the store knows which requests it has
 //! overlapped.
+//!
+//! This file keeps the queues. `answers` gives the waiting duplicates their responses, and
+//! `statistics` reports what they got.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod answers;
+mod statistics;
 
-use latchkey_core::config::Rule;
+use std::collections::{BTreeMap, VecDeque};
+
 use latchkey_core::fingerprint::Fingerprint;
 use latchkey_core::key::identity::{Identity, framed_digest};
-use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Verdict};
-use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::record::{OnAmbiguous, Outcome};
-use latchkey_core::time::StoreTime;
-use latchkey_core::wire::state_v1::{WaitResult, Waited};
-use latchkey_core::wire::{Message as _, encode_operation};
+use latchkey_core::operation::{Claim, Verdict};
+use latchkey_core::record::Outcome;
 
 use super::client::IN_PROGRESS;
-use super::execution::{Execution, FreshResponse, Listening, OperationState, Report, Stage};
+use super::execution::{Execution, OperationState, Stage};
 use super::{Command, Engine};
 use crate::metric::Metric;
 use crate::request::Guarded;
@@ -61,10 +62,6 @@ const PAUSE_MAX_US: u64 = 1_000_000;
 
 /// More doublings of [`PAUSE_MIN_US`] would only exceed the cap, and could overflow the shift.
 const DOUBLINGS_MAX: u32 = 10;
-
-/// How many waiting requests of a login session retry their claim as soon as the session's running
-/// request ends. The others finish their backoff first.
-const WOKEN_MAX: usize = 16;
 
 /// All duplicates on this worker that wait for the outcome of their key.
 #[derive(Debug, Default)]
@@ -306,150 +303,6 @@ impl Engine {
         self.remove_if_finished(id);
     }
 
-    /// Answers the waiters whose deadline has passed, and tells their clients to retry.
-    pub(super) fn time_out_waiters(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        if self.waits.by_key.is_empty() {
-            return;
-        }
-
-        let mut timed_out = Vec::new();
-        for (&id, execution) in &self.executions {
-            if let Stage::Waiting { until_us, .. } = execution.stage
-                && now_us >= until_us
-            {
-                timed_out.push(id);
-            }
-        }
-
-        for id in timed_out {
-            self.answer_timed_out_waiter(id, out);
-            self.end_waiter(id, now_us);
-        }
-    }
-
-    fn answer_timed_out_waiter(&mut self, id: u64, out: &mut Vec<Command>) {
-        let Some(execution) = self.executions.get_mut(&id) else { return };
-        let Some(rule) = self.config.rules.get(execution.rule) else { return };
-
-        let awaited = self.waits.by_key.get(&execution.queue_id()).map(|queue| queue.awaited);
-        let (verdict, standing) = match awaited {
-            Some(Awaited::Answer { .. }) => {
-                (Verdict::Asking { last_status: None, has_open_call: false }, Standing::Unknown)
-            }
-            Some(Awaited::Execution) | None => (IN_PROGRESS, Standing::Running),
-        };
-
-        // If the request has waited for a different key of the same order, its own key is not
-        // running. So omit the key's state from its error response.
-        let waited_for_own_key =
-            execution.claim.subject.order.is_none() || execution.key_standing.is_some();
-        let key_standing = if waited_for_own_key && !rule.key.is_session {
-            Some(KeyStanding { standing, status: None })
-        } else {
-            None
-        };
-
-        let (response, metric) = HttpResponse::verdict(verdict, rule);
-        out.push(Command::Count(metric));
-        execution.report_waited(metric, response.status, out);
-        execution.answer_client(response.about(key_standing, &rule.responses), out);
-    }
-
-    /// Gives the response of execution `id` to its waiting duplicates, once the server has replied
-    /// to the report of the outcome. If that response cannot be shared, the first duplicate polls
-    /// the server immediately.
-    pub(super) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
-        let Some(finished) = self.executions.get(&id) else { return };
-        if finished.claim.subject.is_session {
-            return self.wake_session(finished.identity, now_us);
-        }
-
-        let Some(queue) = self.waits.by_key.get(&finished.queue_id()) else { return };
-        let Some(leader_id) = queue.members.front().copied() else { return };
-        let Some(leader) = self.executions.get(&leader_id) else { return };
-
-        let is_same_request =
-            finished.ticket().is_some_and(|ticket| leader.claim.is_request_of(&ticket.candidate));
-        if is_same_request
-            && let Some(rule) = self.config.rules.get(finished.rule)
-            && let Some((response, metric)) = finished.response_for_waiters(rule)
-        {
-            self.answer_waiters(leader_id, response, metric, now_us, out);
-        } else if let OperationState::Paused { .. } = leader.operation {
-            self.enqueue(leader_id, None, now_us);
-        }
-    }
-
-    /// Lets the waiting requests of a login `session` claim again at once, because its running
-    /// request has ended. They get no shared response: the server decides for each of them.
-    fn wake_session(&mut self, session: Identity, now_us: u64) {
-        // The lowest and the highest execution id span all queues of this session.
-        let first_id = session_queue_id(session, [0; 16]);
-        let last_id = session_queue_id(session, [u8::MAX; 16]);
-        let queues = self.waits.by_key.range(first_id..=last_id).take(WOKEN_MAX);
-
-        // Ids ascend, so the set sorts these waiters by arrival.
-        let mut waiters = BTreeSet::new();
-        for (_, queue) in queues {
-            if let Some(&id) = queue.members.front() {
-                waiters.insert(id);
-            }
-        }
-
-        for id in waiters {
-            if let Some(waiter) = self.executions.get(&id)
-                && let OperationState::Paused { .. } = waiter.operation
-            {
-                self.enqueue(id, None, now_us);
-            }
-        }
-    }
-
-    /// Answers the polling duplicate `leader`, and those queued behind it, with the server's reply
-    /// to its claim.
-    pub(super) fn answer_waiters_with_verdict(
-        &mut self,
-        leader: u64,
-        verdict: Verdict<Outcome>,
-        now_us: u64,
-        out: &mut Vec<Command>,
-    ) {
-        let Some(execution) = self.executions.get(&leader) else { return };
-        let Some(rule) = self.config.rules.get(execution.rule) else { return };
-
-        let (response, metric) = HttpResponse::verdict(verdict, rule);
-        let response = response.about(execution.key_standing, &rule.responses);
-        self.answer_waiters(leader, response, metric, now_us, out);
-    }
-
-    /// Gives `response` to the polling duplicate, and to all in its queue with the same
-    /// fingerprint. The rest keep waiting.
-    fn answer_waiters(
-        &mut self,
-        leader_id: u64,
-        response: HttpResponse,
-        metric: Metric,
-        now_us: u64,
-        out: &mut Vec<Command>,
-    ) {
-        let Some(answered) = self.dequeue_same_requests(leader_id, now_us) else { return };
-
-        let mut streams = Vec::new();
-        for id in answered {
-            if let Some(execution) = self.executions.get_mut(&id) {
-                if let Some(stream) = execution.stream.take() {
-                    streams.push(stream);
-                    out.push(Command::Count(metric));
-                    execution.report_waited(metric, response.status, out);
-                }
-                execution.stop_waiting();
-            }
-            self.remove_if_finished(id);
-        }
-
-        out.push(Command::AnswerAll { streams, answer: response.exposed() });
-    }
-
     /// Takes the leader, and the waiters with its fingerprint, out of their queue. The first of the
     /// others becomes the leader. `None` if there is no such queue.
     fn dequeue_same_requests(&mut self, leader_id: u64, now_us: u64) -> Option<Vec<u64>> {
@@ -508,29 +361,6 @@ impl Execution {
         queue_id_of(self.identity, &self.claim)
     }
 
-    /// Counts a conflict in the statistics if this request has `found` its key running. A call that
-    /// is open after its timeout still runs.
-    pub(super) fn note_conflict(&self, found: Option<Awaited>, out: &mut Vec<Command>) {
-        if let Some(Awaited::Execution | Awaited::Answer { has_open_call: true }) = found
-            && let Some(stream) = self.stream
-        {
-            out.push(Command::NoteConflict { stream });
-        }
-    }
-
-    /// Reports what a waiting duplicate's client got, for the server's statistics. Only the gateway
-    /// knows that result.
-    fn report_waited(&self, metric: Metric, status: u16, out: &mut Vec<Command>) {
-        // The claim only tells the server which request this was. It is never applied to a record,
-        // so it needs no previous names and no deadline.
-        let claim = Claim { previous: Vec::new(), omits_deliveries: false, ..self.claim.clone() };
-        let event = Event::Filter { void_after: StoreTime(0), event: FilterEvent::Claim(claim) };
-        if let Some(operation) = encode_operation(Operation { identity: self.identity, event }) {
-            let waited = Waited::new(operation.encode_to_vec(), wait_result(metric), status);
-            out.push(Command::ReportWaited(waited));
-        }
-    }
-
     fn begin_waiting(&mut self, until_us: u64) {
         let stage = std::mem::replace(&mut self.stage, Stage::Gone);
         self.stage = match stage {
@@ -557,71 +387,5 @@ impl Execution {
             self.claim_may_have_landed = true;
         }
         self.abandon();
-    }
-
-    /// The response for duplicates that waited for this execution. `None` if the response is gone
-    /// or paused in Envoy, if the request may be a forged webhook event, or if the server will ask
-    /// the service for the outcome. The duplicates then poll the server for their response.
-    fn response_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
-        let Stage::Reporting { report, response, .. } = &self.stage else { return None };
-        // A timeout is no result while its call stays open. The server says what a late answer
-        // means for the key.
-        if !matches!(self.listening, Listening::No) {
-            return None;
-        }
-
-        match report {
-            Report::Complete(outcome) => self.replay_for_waiters(outcome, rule),
-            Report::Fail { .. } => self.failure_for_waiters(report, response.as_ref()?, rule),
-        }
-    }
-
-    fn replay_for_waiters(&self, outcome: &Outcome, rule: &Rule) -> Option<(HttpResponse, Metric)> {
-        // The service has refused a webhook event that may be forged. The real one must run.
-        if self.claim.terms.refuses_event(outcome.status(), self.response.kind) {
-            return None;
-        }
-
-        let verdict = Verdict::Completed(outcome.clone());
-        let (replay, metric) = HttpResponse::verdict(verdict, rule);
-        Some((replay.about(self.key_standing, &rule.responses), metric))
-    }
-
-    fn failure_for_waiters(
-        &self,
-        report: &Report,
-        fresh: &FreshResponse,
-        rule: &Rule,
-    ) -> Option<(HttpResponse, Metric)> {
-        let asks_service =
-            self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
-        let will_ask_service = asks_service && report.is_unknown();
-        if self.claim.terms.allows_forged_events() || will_ask_service {
-            return None;
-        }
-        let FreshResponse::FromFilter { response, .. } = fresh else { return None };
-
-        // Note which JSON-RPC ids this response answers, so that it can be adapted to each waiter.
-        let made_for = self.request.recipient.as_ref().map(|recipient| recipient.note().to_vec());
-        let shared = HttpResponse { made_for, ..response.clone().shared(rule) };
-        Some((shared, Metric::RetryLater))
-    }
-}
-
-/// What a waiter's client has got, in the server's terms, by the `metric` that counts its response.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other metrics count no verdict")]
-const fn wait_result(metric: Metric) -> WaitResult {
-    match metric {
-        Metric::Replays => WaitResult::Replay,
-        Metric::Conflicts => WaitResult::Conflict,
-        Metric::Mismatches => WaitResult::Mismatch,
-        Metric::OrderCompleted => WaitResult::OrderCompleted,
-        Metric::RuleChanged => WaitResult::RuleChanged,
-        Metric::Held => WaitResult::Held,
-        Metric::Asking => WaitResult::Asking,
-        Metric::RetryLater => WaitResult::RetryLater,
-        Metric::Exhausted => WaitResult::Exhausted,
-        Metric::OverBudget => WaitResult::OverBudget,
-        _ => WaitResult::Unspecified,
     }
 }

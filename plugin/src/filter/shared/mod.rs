@@ -6,6 +6,9 @@
 //!
 //! Most of this state is saved by a stream's id in one callback, and needed in a later one. A panic
 //! would end all of the worker's requests, so a failed `try_borrow` skips the step instead.
+//! `replies` has the methods that adapt errors and replays to their client.
+
+mod replies;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -17,7 +20,6 @@ use latchkey_core::record::ExecutionId;
 use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::request::recipient::Recipient;
 
-use super::access_log;
 use super::arriving::Arriving;
 use super::bodies::BodyWatchdog;
 use super::host::{Host, IdMap};
@@ -28,7 +30,7 @@ use super::results::Results;
 use super::timings::Timings;
 use super::uploads::Uploads;
 use crate::engine::{Ledger, QUEUED_MAX, Usage};
-use crate::responses::{HttpResponse, REPLAYED, Reader};
+use crate::responses::Reader;
 
 /// The name of a value (filter state) that Envoy keeps with a forwarded request. If Envoy follows a
 /// redirect itself, it starts a new stream, which this value tells from a new request.
@@ -194,92 +196,6 @@ impl Shared {
         self.timings.remove(stream);
 
         self.requests.try_borrow_mut().ok()?.remove(&stream)
-    }
-
-    /// Saves the format in which the client of `stream` needs errors, for
-    /// [`Self::translate_error`].
-    pub(super) fn save_reader(&self, stream: u32, reader: Reader) {
-        if let Ok(mut readers) = self.readers.try_borrow_mut() {
-            readers.insert(stream, reader);
-        }
-    }
-
-    /// Converts an error to the format that the stream's client needs. `None` if `response` needs
-    /// no change.
-    pub(super) fn translate_error(
-        &self,
-        stream: u32,
-        response: &HttpResponse,
-    ) -> Option<HttpResponse> {
-        let reader = *self.readers.try_borrow().ok()?.get(&stream)?;
-        response.for_reader(reader)
-    }
-
-    /// Saves what [`Self::adapt_replay`] needs to know of the request on `stream`.
-    pub(super) fn save_recipient(&self, stream: u32, recipient: Recipient, rule: usize) {
-        if let Ok(mut recipients) = self.recipients.try_borrow_mut() {
-            recipients.insert(stream, SavedRecipient { recipient, rule });
-        }
-    }
-
-    fn take_recipient(&self, stream: u32) -> Option<SavedRecipient> {
-        self.recipients.try_borrow_mut().ok()?.remove(&stream)
-    }
-
-    /// Adapts a stored response (a replay) to the request on the active `stream`: redacts it for an
-    /// unauthenticated webhook sender, or rewrites its JSON-RPC ids. `None` if it needs no change.
-    ///
-    /// Also tells the access log if the replay was made for a webhook event with another body.
-    pub(super) fn adapt_replay(
-        &self,
-        host: &dyn Host,
-        stream: u32,
-        response: &HttpResponse,
-    ) -> Option<HttpResponse> {
-        let SavedRecipient { recipient, rule } = self.take_recipient(stream)?;
-        if response.outcome == REPLAYED && recipient.has_other_body(response.made_for.as_deref()) {
-            host.set_property(access_log::BODY_DIFFERS, b"true");
-        }
-
-        let mut adapted = response.for_recipient(&recipient, self.config.rules.get(rule)?)?;
-        // The replay may have become an error, so pick this client's `Retry-After`.
-        adapted.draw(self.next_jitter());
-        Some(adapted)
-    }
-
-    /// Remembers the content type of a response that Envoy gets wrong: it takes the type of an
-    /// empty body away, and gives text/plain to a body without one (Envoy 1.40, local replies).
-    pub(super) fn save_content_type(&self, stream: u32, response: &HttpResponse) {
-        let header = response.headers.iter().find(|(name, _)| name == "content-type");
-        let content_type = match header {
-            Some((_, value)) if response.body.is_empty() => ContentType::Present(value.clone()),
-            None if !response.body.is_empty() => ContentType::Absent,
-            Some(_) | None => return,
-        };
-
-        if let Ok(mut content_types) = self.content_types.try_borrow_mut() {
-            content_types.insert(stream, content_type);
-        }
-    }
-
-    /// Takes the content type to restore on a stream's response.
-    pub(super) fn take_content_type(&self, stream: u32) -> Option<ContentType> {
-        self.content_types.try_borrow_mut().ok()?.remove(&stream)
-    }
-
-    /// Saves a replay's headers if any rule sends requests through Envoy's router (attached mode),
-    /// to remove the duplicate headers that the route and later filters add.
-    pub(super) fn save_replay_headers(&self, stream: u32, response: &HttpResponse) {
-        if self.has_attached_rule
-            && !response.is_problem
-            && let Ok(mut replay_headers) = self.replay_headers.try_borrow_mut()
-        {
-            replay_headers.insert(stream, response.headers.clone());
-        }
-    }
-
-    pub(super) fn take_replay_headers(&self, stream: u32) -> Option<HeaderLines> {
-        self.replay_headers.try_borrow_mut().ok()?.remove(&stream)
     }
 
     /// Reserves room for a request of `client` with a body of `size` bytes, as an execution or in

@@ -1,30 +1,19 @@
-//! Which headers go upstream, and which are stored for replays.
-//!
-//! Unknown headers are stored (RFC 9111 §3.1). Those that belong to one connection, one moment or
-//! one client are not.
+//! Which of a request's headers go upstream. `response` has the rules for a response's headers.
 //!
 //! The *derived key* is what the upstream usually gets in place of the client's idempotency key. It
 //! differs for each client.
 
+mod response;
+
 use std::borrow::Cow;
+
+pub use response::{
+    ALLOW_CREDENTIALS, ALLOW_ORIGIN, EXPOSE, answered, is_ours_in_responses, stored,
+};
 
 use crate::config::{ClientName, KeyRule, Part, Rule, UpstreamKey};
 pub use crate::http::our_headers::{self as ours, is_ours};
 use crate::http::rpc::{ACCEPTED_ENCODINGS, DEADLINES};
-
-/// Lets scripts of other origins read Latchkey's headers, and those about retries (Fetch, CORS
-/// protocol).
-pub const EXPOSE: (&str, &str) = (
-    "access-control-expose-headers",
-    "idempotent-replayed, idempotency-status, retry-after, ratelimit, ratelimit-policy, \
-     x-should-retry",
-);
-
-/// The origin that may read a response, or `*`.
-pub const ALLOW_ORIGIN: &str = "access-control-allow-origin";
-
-/// Whether the allowed origin may also read the response to a request with cookies.
-pub const ALLOW_CREDENTIALS: &str = "access-control-allow-credentials";
 
 /// Envoy's headers that describe a request, and control nothing (`conn_manager_utility.cc`).
 const ENVOY_FACTS: [&str; 3] = [
@@ -87,55 +76,6 @@ const HOP_BY_HOP: [&str; 9] = [
     "http2-settings",
     "proxy-authorization",
 ];
-
-/// Response headers that are not stored, in addition to [`HOP_BY_HOP`].
-const NOT_STORED: [&str; 28] = [
-    // Credentials and authentication challenges, which are only for the sender of the original
-    // request.
-    "proxy-authenticate",
-    "proxy-authentication-info",
-    "www-authenticate",
-    "authentication-info",
-    "authorization",
-    "x-auth-token",
-    "api-key",
-    "x-api-key",
-    "x-access-token",
-    "x-refresh-token",
-    "x-session-token",
-    "x-csrf-token",
-    "x-xsrf-token",
-    "x-amz-security-token",
-    // These headers are valid only at the time of the response. A replay gets its own `Age`, and
-    // Envoy sets its own `Server`.
-    "age",
-    "server",
-    "via",
-    "alt-svc",
-    "server-timing",
-    // Not stored, because the body's length is computed again for each replay.
-    "content-length",
-    // Tracing headers, which belong to the original request and not to its replays.
-    "traceparent",
-    "tracestate",
-    "traceresponse",
-    "baggage",
-    "b3",
-    "x-request-id",
-    "x-cloud-trace-context",
-    "x-amzn-trace-id",
-];
-
-/// Prefixes of response headers that are not stored. Most CORS fields are for preflights.
-const NOT_STORED_PREFIXES: [&str; 6] =
-    ["access-control-", "ratelimit", "x-ratelimit", "x-b3-", "x-envoy-", "x-latchkey-"];
-
-/// Whether the header `name`, in lower case, is reserved for Latchkey in responses. An upstream may
-/// echo the key header.
-#[must_use]
-pub fn is_ours_in_responses(name: &str) -> bool {
-    name != ours::KEY && is_ours(name)
-}
 
 /// How CGI, WSGI and PHP read the name of a header: `X_Client_Id` is `X-Client-Id` to them.
 fn hyphenated(name: &str) -> Cow<'_, str> {
@@ -304,46 +244,11 @@ fn keeps_key(key: &KeyRule) -> bool {
     }
 }
 
-/// Whether the client that caused the execution gets the response header `name`, in lower case.
-///
-/// The service's headers pass as without this filter, where Envoy removes only a few hop-by-hop
-/// headers (`mutateResponseHeaders` in its `conn_manager_utility.cc`). A signature may cover
-/// `Date`, and the listener's `server_header_transformation` decides about `Server`.
-#[must_use]
-pub fn answered(name: &str) -> bool {
-    const REMOVED_BY_ENVOY: [&str; 5] =
-        ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
-    !(name.starts_with(':')
-        || name == "content-length"
-        // Drop `x-envoy-upstream-service-time`: the gateway's own upstream call adds this header,
-        // even if the listener's router is told not to.
-        || name == crate::http::classify::SERVICE_TIME_HEADER
-        || REMOVED_BY_ENVOY.contains(&name)
-        || is_ours_in_responses(name))
-}
-
 /// Whether the header `name`, in lower case, belongs to one connection. `connection` has the names
 /// in the `Connection` header.
 #[must_use]
 pub fn is_hop_by_hop(name: &str, connection: &[String]) -> bool {
     HOP_BY_HOP.contains(&name) || connection.iter().any(|named| named == name)
-}
-
-/// Whether the response header `name`, in lower case, is stored and replayed. Cookies are stored
-/// only if `set_cookie`, the rule's setting for that, is true.
-#[must_use]
-pub fn stored(name: &str, set_cookie: bool) -> bool {
-    if matches!(name, "set-cookie" | "set-cookie2") {
-        return set_cookie;
-    }
-
-    // Store these CORS headers. A replay has them only if they allow the retry's origin.
-    if [ALLOW_ORIGIN, ALLOW_CREDENTIALS, EXPOSE.0].contains(&name) {
-        return true;
-    }
-
-    !(NOT_STORED.contains(&name)
-        || NOT_STORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
 }
 
 #[cfg(test)]
