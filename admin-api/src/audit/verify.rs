@@ -99,7 +99,8 @@ struct Verification<'a> {
     now_us: u64,
     /// Earlier entries have expired by your setting.
     expired_before_us: u64,
-    /// Earlier entries were deleted, as a trusted block records.
+    /// Earlier entries were deleted, as a trusted block records. This time and the next two are 0
+    /// if no such block exists, so that no entry is earlier.
     trimmed_before_us: u64,
     /// Earlier entries were deleted, as a trusted block with a date in the future records. The
     /// store's clock was wrong then, and its administrator can set that clock, so this excuses
@@ -371,11 +372,12 @@ impl<'a> Verification<'a> {
 
     fn finish(self) -> Verified {
         let mut verified = self.verified;
-        if verified.has_known == Some(false) {
+        let lacks_known_block = verified.has_known == Some(false);
+        if lacks_known_block {
             verified.fail(Integrity::NotIntact);
         }
         if verified.result == Integrity::NotCovered {
-            // Digests and numbers, which serialise.
+            // Serialising cannot fail, because `acceptable` has only digests and numbers.
             let statement = serde_json::to_string(&verified.acceptable).unwrap_or_default();
             verified.accept_code = Some(Digest::of(&statement).into());
         }

@@ -134,6 +134,8 @@ async fn find(
 
     let subjects: Vec<_> = keys.iter().map(|(_, record)| &record.subject).collect();
     let histories = admin.driver.bookkeeping().labels.histories(&subjects).await;
+    // Both lists below have one item for each of `keys`. They are empty if `search` does not need
+    // them, or if the index fails or times out.
     let from_index = match search {
         Search::Whole(by) => {
             let searched = timeout(index_limit, search_index(admin, &subjects, by)).await;

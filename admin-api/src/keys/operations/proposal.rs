@@ -52,7 +52,8 @@ struct Details {
     /// How its author signed in.
     #[serde(default)]
     proof: Option<Proof>,
-    /// Until when an approval may be on its way to the key, in µs since the Unix epoch.
+    /// Until when an approval may be on its way to the key, in µs since the Unix epoch. 0 if no
+    /// approval has begun.
     #[serde(default)]
     approving_until_us: u64,
 }

@@ -7,7 +7,8 @@
 //!
 //! Bots and single customers must not raise an alarm, so clients count differently. A *shared*
 //! client is one name for many callers. A *known* one has its own name and has had a success. A
-//! client without successes may be a bot.
+//! client without successes may be a bot. [`OTHERS`] groups the clients that have no statistics of
+//! their own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +25,9 @@ use super::traffic::RuleTraffic;
 /// a rule that nobody uses.
 const NAMELESS_IN_A_MINUTE: u64 = 20;
 
+/// In place of a client's name: the finding is about the whole rule.
+const NO_CLIENT: &str = "";
+
 /// What a check has found: `failed` requests have not succeeded from `since_s` on.
 pub(crate) struct Failing<'a> {
     pub(crate) level: Level,
@@ -33,8 +37,8 @@ pub(crate) struct Failing<'a> {
     pub(crate) leading: Statistic,
     /// Whether most of the responses under `leading` had a 4xx.
     pub(crate) is_4xx: bool,
-    /// The client that has most of the failures, and fails far more often than the others. Empty if
-    /// there is none.
+    /// The client that has most of the failures, and fails far more often than the others.
+    /// [`NO_CLIENT`] if there is none.
     pub(crate) client: &'a str,
 }
 
@@ -59,7 +63,7 @@ impl RuleTraffic {
     /// Describes `failing` as the whole rule's if the other clients fared hardly better than the
     /// one that it names. That client may only be the busiest, or the last to recover.
     fn without_false_blame<'a>(&self, failing: Failing<'a>) -> Failing<'a> {
-        let Some(blamed) = self.clients.get(failing.client).filter(|_| failing.client != OTHERS)
+        let Some(blamed) = self.clients.get(failing.client).filter(|_| failing.client != NO_CLIENT)
         else {
             return failing;
         };
@@ -77,7 +81,11 @@ impl RuleTraffic {
         }
 
         let (all, _) = self.count(|client| client.counted(client.failed()));
-        Failing { client: "", failed: failing.failed.max(all.since(failing.since_s)), ..failing }
+        Failing {
+            client: NO_CLIENT,
+            failed: failing.failed.max(all.since(failing.since_s)),
+            ..failing
+        }
     }
 
     /// Whether at least a tenth of the rule's requests get errors.
@@ -253,7 +261,7 @@ pub(super) fn describe_kinds<'a>(
 ) -> Failing<'a> {
     let failed = by_client.iter().map(|(_, own)| own.since(since_s)).sum();
     let mut by_kind = BTreeMap::<Statistic, u64>::new();
-    let mut blamed = "";
+    let mut blamed = NO_CLIENT;
     for (client, own) in by_client {
         for (what, series) in client.counts.iter().filter(|(what, _)| is_counted(**what)) {
             *by_kind.entry(*what).or_default() += series.since(since_s).min(own.since(since_s));

@@ -313,6 +313,7 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
     }
 }
 
+/// Such as " under payments". Nothing if `name` is empty, which stands for no rule or no client.
 fn named(words: &str, name: &str) -> String {
     if name.is_empty() { String::new() } else { format!("{words} {name}") }
 }

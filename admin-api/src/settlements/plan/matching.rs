@@ -28,6 +28,9 @@ const TOTALS: [&str; 7] = ["total", "totals", "subtotal", "grand", "sum", "summe
 /// The header of another sheet is among its first lines.
 const HEADER_LINES_MAX: usize = 30;
 
+/// In place of a client's name: the client is not compared.
+const ANY_CLIENT: &str = "";
+
 /// What a line names. Keys are indexes into the list of open keys.
 pub(super) enum Match {
     Key(usize),
@@ -63,8 +66,8 @@ pub(super) struct Matches {
     pub(super) name_columns: Vec<usize>,
 }
 
-/// A key's name and its client, each reduced by [`outline`], so that `AB-007` equals `ab7`. An
-/// empty client stands for all clients.
+/// A key's name and its client, each reduced by [`outline`], so that `AB-007` equals `ab7`. The
+/// client can be [`ANY_CLIENT`].
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Outline {
     name: String,
@@ -95,7 +98,7 @@ struct Matcher<'a> {
     widths: Widths,
     /// Builds a key's name from a line.
     name: Template,
-    /// Builds the line's client. That is empty if the operator has chosen none.
+    /// Builds the line's client. That is [`ANY_CLIENT`] if the operator has chosen none.
     client: Template,
     /// The open keys by name and, if a client is chosen, by client.
     by_name: HashMap<(&'a str, &'a str), Vec<usize>>,
@@ -180,7 +183,7 @@ impl<'a> Matcher<'a> {
     }
 
     fn add_key(&mut self, index: usize, key: &'a OpenKey) {
-        let client = if self.choices.client.is_empty() { "" } else { key.client() };
+        let client = if self.choices.client.is_empty() { ANY_CLIENT } else { key.client() };
         for name in key.earlier_names(self.choices.by) {
             self.by_earlier_name.entry((name, client)).or_default().push(index);
         }
@@ -195,7 +198,7 @@ impl<'a> Matcher<'a> {
             return;
         }
         // Index the key for lines that name its client, and for lines whose client is unknown.
-        for client in BTreeSet::from([String::new(), outline(client)]) {
+        for client in BTreeSet::from([ANY_CLIENT.to_owned(), outline(client)]) {
             let similar = Outline { name: outline(name), client };
             self.by_outline.entry(similar).or_default().push(index);
         }
@@ -226,7 +229,7 @@ impl<'a> Matcher<'a> {
         };
 
         // Without a readable client, the line may be about any client.
-        let client = self.client.fill(line).unwrap_or_default();
+        let client = self.client.fill(line).unwrap_or_else(|_| ANY_CLIENT.to_owned());
         let has_name =
             self.matches.name_columns.iter().all(|column| !line.cell(*column).is_empty());
         let earlier_try =
@@ -446,17 +449,17 @@ impl<'a> Matcher<'a> {
         let cell = line.cell(column);
         let mut similar = Vec::from_iter(self.by_rounding(cell));
         if let Some(name) = self.name.fill_from(line, column, self.name_bytes_max) {
-            similar.extend(self.by_spelling(&name, ""));
+            similar.extend(self.by_spelling(&name, ANY_CLIENT));
         }
         for word in possible_names(cell) {
             if self.choices.contains || has_letter_and_digit(word) {
-                similar.extend(self.by_spelling(word, ""));
+                similar.extend(self.by_spelling(word, ANY_CLIENT));
             }
         }
         similar
     }
 
-    /// The stuck keys whose name is `name` in any spelling. An empty `client` means any client.
+    /// The stuck keys whose name is `name` in any spelling. `client` can be [`ANY_CLIENT`].
     fn by_spelling(&self, name: &str, client: &str) -> Option<Similar> {
         if name.len() > self.name_bytes_max {
             return None;

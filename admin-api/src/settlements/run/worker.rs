@@ -48,6 +48,7 @@ pub struct SettlementWorker {
     admin: Arc<Admin>,
     /// Names this worker in the leases that it takes.
     id: String,
+    /// Whether the last call has finished a part, so that more parts may be waiting.
     has_run_part: bool,
 }
 
@@ -123,7 +124,8 @@ fn take_lease(progress: &mut Progress, worker_id: &str, now: StoreTime) -> bool 
 
     worker_id.clone_into(&mut progress.runner);
     progress.lease_until_us = now.plus(LEASE_US).0;
-    if progress.tries == 0 {
+    let is_first_try = progress.tries == 0;
+    if is_first_try {
         progress.begun_at_us = now.0;
     }
     progress.tries += 1;

@@ -1,5 +1,5 @@
-//! Reads when each line of a payment provider's export was written, and when the file was exported.
-//! An old line must not decide a newer request.
+//! Reads when each line of a payment provider's export was written. An old line must not decide a
+//! newer request. `columns` finds the columns with times, and `export` reads the export's own time.
 //!
 //! Nothing here is guessed in the line's favour. Whatever a cell leaves open, such as the zone or
 //! the order of day and month, widens the range in which its time can lie.
@@ -10,92 +10,33 @@
 
 use std::collections::HashMap;
 
-use jiff::Timestamp;
-use latchkey_api::settlements::{EXPORTED_NOW, SettleChoices, TimeColumn};
+use latchkey_api::settlements::{SettleChoices, TimeColumn};
 use latchkey_core::doubt::TimeRange;
-use latchkey_core::time::{HOUR_US, SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 
 use super::words::{clipped, words};
 use super::{Line, Table, plain};
 
 mod cell;
+mod columns;
+mod export;
 #[cfg(test)]
 mod tests;
 mod zone;
 
 use cell::{DateOrder, WrittenTime};
+use columns::{
+    CREATION_WORDS, PAYMENT_WORDS, find_zone_column, guess_column, has_times, has_word,
+    is_known_word, without_brackets,
+};
+pub(crate) use export::{fix_export_time, is_exported_now, to_the_second};
 use zone::Zone;
-
-/// Words that say that a column has the time at which the provider began the payment.
-const CREATION_WORDS: [&str; 4] = ["created", "creation", "create", "erstellt"];
-
-/// The other words that such a column's name may have. A name with any further word is not guessed:
-/// an old failure would look new by its `Settlement Date` or `Expires at`.
-const NEUTRAL_WORDS: [&str; 17] = [
-    "date",
-    "time",
-    "datetime",
-    "timestamp",
-    "at",
-    "on",
-    "booking",
-    "transaction",
-    "payment",
-    "datum",
-    "zeit",
-    "zeitpunkt",
-    "am",
-    "fecha",
-    "data",
-    "utc",
-    "gmt",
-];
-
-/// Words that say that a column has the time at which the money moved.
-const PAYMENT_WORDS: [&str; 12] = [
-    "paid",
-    "captured",
-    "authorised",
-    "authorized",
-    "charged",
-    "completed",
-    "succeeded",
-    "processed",
-    "settled",
-    "bezahlt",
-    "zahlungsdatum",
-    "buchungsdatum",
-];
-
-/// With one of these words, a column is meant to have times, even if none can be read.
-const TIME_WORDS: [&str; 14] = [
-    "created",
-    "erstellt",
-    "date",
-    "time",
-    "datetime",
-    "timestamp",
-    "at",
-    "on",
-    "am",
-    "datum",
-    "zeitpunkt",
-    "fecha",
-    "zahlungsdatum",
-    "buchungsdatum",
-];
 
 /// What files write where they have no time.
 const NO_TIME: [&str; 4] = ["n/a", "null", "none", "nan"];
 
 /// The names of a column that has the time of day for the date in the column before it.
 const CLOCK_COLUMNS: [&str; 7] = ["time", "uhrzeit", "zeit", "tijd", "heure", "hora", "ora"];
-
-/// How the names of columns with a zone end.
-const ZONE_COLUMNS: [&str; 4] = ["timezone", "time zone", "zeitzone", "tijdzone"];
-
-/// A stated time that can mean more than this, in µs, is ambiguous. The longest day has 25 hours.
-const STATED_RANGE_US_MAX: u64 = 25 * HOUR_US;
 
 /// Reads the time of each line.
 pub(crate) struct LineTimes {
@@ -141,6 +82,7 @@ impl LineTimes {
     ) -> Result<Option<Self>, String> {
         let chosen_zone = chosen_zone(choices)?;
         let date_column = match choices.time_column.as_deref() {
+            // The operator says that the lines have no time.
             Some("") => None,
             Some(name) => Some(table.column(name)?),
             None => guess_column(table),
@@ -314,73 +256,6 @@ impl LineTimes {
     }
 }
 
-pub(crate) fn is_exported_now(choices: &SettleChoices) -> bool {
-    choices.exported_at.trim().eq_ignore_ascii_case(EXPORTED_NOW)
-}
-
-/// Returns when the operator says that the file was exported, or `None` if they do not say. It also
-/// writes that time back to `choices` in UTC.
-///
-/// The word `now` stays in `choices`, because it proves less than a time: it does not count for a
-/// key that has run again, which this same file may have released. `now` is later when the operator
-/// confirms the changes than in their preview. That is safe, because only the changes of the
-/// preview are made.
-pub(crate) fn fix_export_time(
-    choices: &mut SettleChoices,
-    now: StoreTime,
-) -> Result<Option<StoreTime>, String> {
-    let stated = choices.exported_at.trim();
-    if stated.is_empty() {
-        return Ok(None);
-    }
-    if is_exported_now(choices) {
-        return Ok(Some(now));
-    }
-
-    let exported_at = stated_time(stated, chosen_zone(choices)?)?;
-    if exported_at > now {
-        return Err(format!(
-            "The time of the export, {}, is in the future. It is now {}. Check its zone.",
-            instant(exported_at),
-            to_the_second(now)
-        ));
-    }
-    choices.exported_at = instant(exported_at);
-    Ok(Some(exported_at))
-}
-
-/// `2026-03-01T13:30:00Z`.
-pub(crate) fn to_the_second(time: StoreTime) -> String {
-    instant(StoreTime(time.0 - time.0 % SECOND_US))
-}
-
-fn instant(time: StoreTime) -> String {
-    Timestamp::from_microsecond(time.0.cast_signed()).unwrap_or(Timestamp::MAX).to_string()
-}
-
-/// The earliest moment that `stated` can mean.
-fn stated_time(stated: &str, chosen_zone: Option<Zone>) -> Result<StoreTime, String> {
-    let invalid = |why: &str| {
-        format!(
-            "The time of the export, {:?}, {why}. Write now, or a time such as \
-             2026-03-01T14:30:00+01:00.",
-            clipped(stated)
-        )
-    };
-
-    let written = WrittenTime::parse(stated).ok_or_else(|| invalid("is not a time"))?;
-    let zone = if written.zone.is_empty() { chosen_zone } else { Zone::parse(&written.zone) };
-    let zone =
-        zone.filter(|zone| !zone.is_ambiguous()).ok_or_else(|| invalid("has no clear zone"))?;
-
-    let range = readings(&written, &DateOrder::ALL, &zone).into_iter().reduce(union);
-    let range = range.ok_or_else(|| invalid("is not a time"))?;
-    if range.latest.since(range.earliest) > STATED_RANGE_US_MAX {
-        return Err(invalid("can mean several days"));
-    }
-    Ok(range.earliest)
-}
-
 fn chosen_zone(choices: &SettleChoices) -> Result<Option<Zone>, String> {
     if choices.time_zone.is_empty() {
         return Ok(None);
@@ -412,15 +287,6 @@ fn union(one: TimeRange, other: TimeRange) -> TimeRange {
     TimeRange { earliest: one.earliest.min(other.earliest), latest: one.latest.max(other.latest) }
 }
 
-/// A file can have several times, each followed by its zone. So look after `date_column` first.
-fn find_zone_column(table: &Table, date_column: usize) -> Option<usize> {
-    let mut later_then_earlier = (date_column..table.columns.len()).chain(0..date_column);
-    later_then_earlier.find(|column| {
-        let name = plain(&table.columns[*column]);
-        ZONE_COLUMNS.iter().any(|end| name.ends_with(end))
-    })
-}
-
 /// `27/12/2026` in one line proves that `05/12/2026` in another one is in December.
 fn possible_orders(table: &Table, column: usize) -> Vec<DateOrder> {
     let mut orders = DateOrder::ALL.to_vec();
@@ -431,56 +297,6 @@ fn possible_orders(table: &Table, column: usize) -> Vec<DateOrder> {
     }
     // The column mixes formats, so no line says anything about another.
     if orders.is_empty() { DateOrder::ALL.to_vec() } else { orders }
-}
-
-/// The column with the lines' times, among those whose names have only known words. The best is a
-/// time of creation, then a neutral one such as `Date`, then one such as `Paid at`. The last resort
-/// is a column whose times cannot be read, so that its lines count as unreadable and not as
-/// undated.
-fn guess_column(table: &Table) -> Option<usize> {
-    let mut first_neutral = None;
-    let mut first_of_payment = None;
-    let mut first_unreadable = None;
-
-    for (column, name) in table.columns.iter().enumerate() {
-        if !words(&plain(without_brackets(name))).all(is_known_word) {
-            continue;
-        }
-        if !has_times(table, column) {
-            let has_digits = |line: &Line| line.cell(column).contains(char::is_numeric);
-            if has_word(name, &TIME_WORDS) && table.lines.iter().any(has_digits) {
-                first_unreadable = first_unreadable.or(Some(column));
-            }
-        } else if has_word(name, &PAYMENT_WORDS) {
-            first_of_payment = first_of_payment.or(Some(column));
-        } else if has_word(name, &CREATION_WORDS) {
-            return Some(column);
-        } else {
-            first_neutral = first_neutral.or(Some(column));
-        }
-    }
-    first_neutral.or(first_of_payment).or(first_unreadable)
-}
-
-fn is_known_word(word: &str) -> bool {
-    let known = [&CREATION_WORDS[..], &NEUTRAL_WORDS[..], &PAYMENT_WORDS[..]];
-    known.iter().any(|list| list.contains(&word))
-}
-
-fn has_word(column_name: &str, wanted: &[&str]) -> bool {
-    words(&plain(column_name)).any(|word| wanted.contains(&word))
-}
-
-fn has_times(table: &Table, column: usize) -> bool {
-    table.lines.iter().any(|line| WrittenTime::parse(line.cell(column)).is_some())
-}
-
-/// `Created date` for `Created date (UTC)`. Brackets without a zone stay, as in `Date (payout)`.
-fn without_brackets(name: &str) -> &str {
-    match name.split_once('(') {
-        Some((before, _)) if Zone::in_header(name).is_some() => before,
-        Some(_) | None => name,
-    }
 }
 
 /// The time of day in `cell`. A spreadsheet stores a time alone on its first day, around 1900, so

@@ -15,9 +15,12 @@ use crate::app::widgets::times::date_and_time;
 use crate::logic::filters::{ActiveFilter, active, given, listed, narrows};
 use crate::logic::{time, words};
 
+/// The value of the option "Any", which filters nothing.
+const ANY: &str = "";
+
 /// Ages that can be chosen, in s.
 const AGES: [(&str, &str); 5] = [
-    ("", "Any"),
+    (ANY, "Any"),
     ("60", "1 minute"),
     ("600", "10 minutes"),
     ("3600", "1 hour"),
@@ -202,7 +205,7 @@ fn InputFilter(
 #[component]
 fn StateFilter(page: Page) -> impl IntoView {
     let mut options = vec![
-        Choice::new("", "Any"),
+        Choice::new(ANY, "Any"),
         Choice::new("flight", "In flight"),
         Choice::new("stuck", "Stuck"),
         Choice::new("approval", APPROVAL_LABEL),
@@ -216,7 +219,8 @@ fn StateFilter(page: Page) -> impl IntoView {
     view! { <SelectField label="State" options value on_change /> }
 }
 
-/// The option of [`StateFilter`] that stands for `query`.
+/// The option of [`StateFilter`] that stands for `query`. In each of the query's flags, `None`
+/// filters nothing, `Some(true)` keeps only such keys, and `Some(false)` only the others.
 fn state_value(query: &KeyQuery) -> &'static str {
     match (query.state, query.stuck) {
         _ if query.needs_approval == Some(true) => "approval",
@@ -225,7 +229,7 @@ fn state_value(query: &KeyQuery) -> &'static str {
         (Some(state), _) => state.name(),
         (None, Some(true)) => "stuck",
         (None, Some(false)) => "moving",
-        (None, None) => "",
+        (None, None) => ANY,
     }
 }
 
@@ -318,7 +322,7 @@ fn GroupFilter(
     /// Writes this filter into a query.
     set: fn(&mut KeyQuery, Option<String>),
 ) -> impl IntoView {
-    let mut options = vec![Choice::new("", "Any")];
+    let mut options = vec![Choice::new(ANY, "Any")];
     for Group { name, keys } in &groups {
         let text = format!("{} ({})", text_of(name), time::count(*keys as u64));
         options.push(Choice::new(option_value(name), &text));
@@ -333,7 +337,7 @@ fn GroupFilter(
 
     let value = move || match page.query.with(get) {
         Some(name) => option_value(&name).to_owned(),
-        None => String::new(),
+        None => ANY.to_owned(),
     };
     let on_change = move |value| {
         let name = given(value).map(|name| if name == ANONYMOUS { String::new() } else { name });
@@ -343,7 +347,7 @@ fn GroupFilter(
     view! { <SelectField label options value on_change /> }
 }
 
-/// An empty value means no filter, so an empty name needs another value.
+/// The option's value for a group. An empty name needs another value, because [`ANY`] is empty.
 fn option_value(name: &str) -> &str {
     if name.is_empty() { ANONYMOUS } else { name }
 }

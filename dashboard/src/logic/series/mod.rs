@@ -1,4 +1,4 @@
-//! Turns the server's statistics into the points of the dashboard's charts, and formats shares.
+//! Turns the server's statistics into the points of the dashboard's charts.
 //!
 //! The statistics have *spans*, each with the sums of `width_s` seconds, and *wholes*, with the
 //! sums of the whole time window.
@@ -12,10 +12,13 @@ use latchkey_api::latency::{BOUNDS_MS, percentile};
 
 use latchkey_api::statistics::{Statistics, Sums, Whole};
 
-/// A span that ends less than this before the first span with results may still get its own.
-const REPORT_DELAY_S: u64 = 30;
+mod shares;
 
 pub use super::deprecated::count_of;
+pub use shares::{percent, rate, share};
+
+/// How long a span may wait for its `results`, which gateways report later, in s.
+const REPORT_DELAY_S: u64 = 30;
 
 /// The most points of a chart: with a width of a few pixels each.
 pub const POINTS_MAX: u64 = 120;
@@ -117,33 +120,6 @@ pub fn most_first<T>(items: Vec<T>, number: impl Fn(&T) -> u64) -> Vec<T> {
     sorted
 }
 
-/// `number` as a share of `requests`, in thousandths. It rounds to the nearest.
-#[must_use]
-pub const fn rate(number: u64, requests: u64) -> u64 {
-    match number.saturating_mul(1_000).saturating_add(requests / 2).checked_div(requests) {
-        Some(rate) => rate,
-        None => 0,
-    }
-}
-
-/// `number` as a percentage of `requests`. A small share is never shown as none.
-#[must_use]
-pub fn share(number: u64, requests: u64) -> String {
-    let is_below_a_thousandth = number > 0 && number.saturating_mul(1_000) < requests;
-    if is_below_a_thousandth {
-        return "< 0.1 %".to_owned();
-    }
-
-    // Below 10 %, show one decimal.
-    let thousandths = rate(number, requests);
-    if thousandths < 100 {
-        return percent(thousandths);
-    }
-
-    let hundredths = number.saturating_mul(100).saturating_add(requests / 2) / requests;
-    format!("{hundredths} %")
-}
-
 /// An SVG path with a bar for each of `numbers`, 4 units apart and up to 24 high.
 #[must_use]
 pub fn trend(numbers: &[u64]) -> String {
@@ -155,15 +131,6 @@ pub fn trend(numbers: &[u64]) -> String {
         path += &format!("M{} 24v-{height}", 4 * index + 2);
     }
     format!(r#"<path d="{path}"/>"#)
-}
-
-/// `thousandths` as a percentage.
-#[must_use]
-pub fn percent(thousandths: u64) -> String {
-    match thousandths {
-        1..100 => format!("{}.{} %", thousandths / 10, thousandths % 10),
-        _ => format!("{} %", (thousandths + 5) / 10),
-    }
 }
 
 /// A percentile of latencies in ms, or [`OVER_MS`] above the last bucket. `None` without data.
