@@ -418,6 +418,13 @@ impl<'a> Probed<'a> {
     }
 }
 
+/// The listeners' routes that forward requests to a service.
+pub(super) fn forwarding<'r>(
+    listeners: &[&'r Listener<'r>],
+) -> impl Iterator<Item = &'r Probed<'r>> {
+    listeners.iter().flat_map(|listener| listener.routes()).filter(|probed| probed.route.forwards())
+}
+
 /// An example of each kind of path that `routes` and the patterns `of_rules` tell apart. `None` if
 /// they are too complex, or the budget is spent.
 fn search_paths(

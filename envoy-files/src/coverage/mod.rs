@@ -10,6 +10,7 @@ pub(crate) mod differences;
 pub(crate) mod filters;
 mod listener;
 mod listing;
+mod rewritten;
 mod unreached;
 mod upstream;
 
@@ -53,6 +54,10 @@ pub(crate) fn check<'a>(
         let instead = "check a document that has only the listeners with Latchkey";
         found.add(Lint::NotJudged, gateway.place("", None), what, instead);
     }
+}
+
+fn has_method(rule: &Rule, request: &Request<'_>) -> bool {
+    rule.matches.methods.iter().any(|method| method == request.method)
 }
 
 /// Whether the request has this one of the rule's paths.

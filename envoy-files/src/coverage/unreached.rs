@@ -7,23 +7,25 @@
 
 use latchkey_core::config::{PathMatch, Rule};
 
-use super::listener::{Listener, Probed, Request, RouteVerdict};
-use super::listing::coverage;
-use super::upstream::Rewrite;
-use super::{has_path, host_text, path_text};
+use super::listener::{Listener, Probed, Request, RouteVerdict, forwarding};
+use super::rewritten::{Rewritten, report_rewritten_paths, rewritten};
+use super::{has_method, has_path, host_text, path_text};
 use crate::change::Version;
 use crate::finding::Findings;
-use crate::finding::route_list::Coverage;
 use crate::lint::Lint;
 use crate::read::{Gateway, RULE};
 use crate::rules::covers;
 
-/// A route that sends the unguarded path `from` to its service as `to`.
-struct Rewritten<'r> {
-    listener: &'r str,
-    route: &'r Probed<'r>,
-    from: String,
-    to: String,
+/// Whether requests reach a rule.
+enum Reachability<'r> {
+    /// Requests reach each of its paths, or come from a route that names the rule.
+    Reached,
+    /// Another lint reports why requests miss the rule.
+    ReportedElsewhere,
+    /// The rule has no paths, and no route that names it gives it a request.
+    UnreachedWithoutPaths,
+    /// No request reaches these paths of the rule. There is at least one.
+    UnreachedPaths(Vec<&'r PathMatch>),
 }
 
 pub(super) fn check(
@@ -52,13 +54,16 @@ pub(super) fn check(
                 continue;
             }
 
-            if let Some(unreached) = unreached_paths(&listeners, rule) {
-                let (what, instead) = explain(&listeners, rule, &unreached);
-                let place = (filter.place)(&format!("rules[{index}]"));
-                found.add(Lint::RuleUnreached, place, what, instead);
-            } else {
-                reached_by_chance(gateway, &listeners, rule, found);
-            }
+            let (what, instead) = match reachability(&listeners, rule) {
+                Reachability::Reached | Reachability::ReportedElsewhere => {
+                    report_rewritten_paths(gateway, &listeners, rule, found);
+                    continue;
+                }
+                Reachability::UnreachedWithoutPaths => explain_without_paths(rule),
+                Reachability::UnreachedPaths(paths) => explain_paths(&listeners, rule, &paths),
+            };
+            let place = (filter.place)(&format!("rules[{index}]"));
+            found.add(Lint::RuleUnreached, place, what, instead);
         }
     }
 }
@@ -68,27 +73,29 @@ fn has_rule(listener: &Listener<'_>, rule: &Rule) -> bool {
     rules.any(|own| own.name == rule.name)
 }
 
-fn forwarding<'r>(listeners: &[&'r Listener<'r>]) -> impl Iterator<Item = &'r Probed<'r>> {
-    listeners.iter().flat_map(|listener| listener.routes()).filter(|probed| probed.route.forwards())
-}
-
-/// The paths of the rule that no request reaches. The list is empty for an unreached rule that has
-/// no paths. `None` if requests reach each path, or if another lint says why they do not.
-fn unreached_paths<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Option<Vec<&'r PathMatch>> {
+fn reachability<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Reachability<'r> {
     let mut unreached: Vec<&PathMatch> = rule.matches.paths.iter().collect();
     for route in forwarding(listeners) {
         let guarded = route.guarded_by(&rule.name);
         let is_named = route.route.node.text(RULE) == Some(rule.name.as_str());
         // A rule that a route names gets that route's requests, whatever paths it lists.
-        if (is_named && !guarded.is_empty()) || has_other_lint(listeners, route, rule) {
-            return None;
+        if is_named && !guarded.is_empty() {
+            return Reachability::Reached;
+        }
+        if has_other_lint(listeners, route, rule) {
+            return Reachability::ReportedElsewhere;
         }
 
         unreached.retain(|path| !guarded.iter().any(|request| has_path(rule, path, request)));
     }
 
-    let reaches_all_paths = !rule.matches.paths.is_empty() && unreached.is_empty();
-    if reaches_all_paths { None } else { Some(unreached) }
+    if rule.matches.paths.is_empty() {
+        Reachability::UnreachedWithoutPaths
+    } else if unreached.is_empty() {
+        Reachability::Reached
+    } else {
+        Reachability::UnreachedPaths(unreached)
+    }
 }
 
 /// Whether `route-names-no-rule` or `filter-off-on-route` explains an example of this route.
@@ -111,15 +118,21 @@ fn is_off_by_default(listeners: &[&Listener<'_>]) -> bool {
 }
 
 /// What is wrong, and what to do.
-fn explain(listeners: &[&Listener<'_>], rule: &Rule, unreached: &[&PathMatch]) -> (String, String) {
+fn explain_without_paths(rule: &Rule) -> (String, String) {
     let name = &rule.name;
     let naming = format!("`metadata: {{ filter_metadata: {{ latchkey: {{ rule: {name:?} }} }} }}`");
-    let Some(first) = unreached.first() else {
-        let what =
-            format!("the rule `{name}` has no path, and no route that takes its requests names it");
-        return (what, format!("`\"paths\"` in the rule, or {naming} on a route"));
-    };
+    let what =
+        format!("the rule `{name}` has no path, and no route that takes its requests names it");
+    (what, format!("`\"paths\"` in the rule, or {naming} on a route"))
+}
 
+/// What is wrong, and what to do. `unreached` is not empty.
+fn explain_paths(
+    listeners: &[&Listener<'_>],
+    rule: &Rule,
+    unreached: &[&PathMatch],
+) -> (String, String) {
+    let name = &rule.name;
     let paths: Vec<String> =
         unreached.iter().map(|path| format!("`{}`", path_text(path))).collect();
     let what = format!("no request reaches the rule `{name}` at {}", paths.join(", "));
@@ -134,7 +147,7 @@ fn explain(listeners: &[&Listener<'_>], rule: &Rule, unreached: &[&PathMatch]) -
         return (what, instead);
     }
 
-    (what, advice(listeners, rule, first))
+    (what, advice(listeners, rule, unreached[0]))
 }
 
 /// What to do about a `path` of the rule that no request reaches, and that no rewrite explains.
@@ -168,98 +181,5 @@ fn advice(listeners: &[&Listener<'_>], rule: &Rule, path: &PathMatch) -> String 
             "a path from the list of routes. No route forwards {} with this path",
             rule.matches.methods.join(" or ")
         ),
-    }
-}
-
-fn has_method(rule: &Rule, request: &Request<'_>) -> bool {
-    rule.matches.methods.iter().any(|method| method == request.method)
-}
-
-/// A route that rewrites an unguarded path to this path of the rule.
-fn rewritten<'r>(
-    listeners: &[&'r Listener<'r>],
-    rule: &Rule,
-    path: &'r PathMatch,
-) -> Option<Rewritten<'r>> {
-    for listener in listeners {
-        for route in listener.routes() {
-            let Some(rewrite) =
-                Rewrite::of(route).filter(|rewrite| !matches!(rewrite, Rewrite::None))
-            else {
-                continue;
-            };
-            let Some(example) = route.passed().find(|request| has_method(rule, request)) else {
-                continue;
-            };
-
-            let mut sources = match path {
-                PathMatch::Prefix(path) | PathMatch::Exact(path) => rewrite.sources(route, path),
-                PathMatch::Regex(regex) => regex
-                    .template()
-                    .map(|template| rewrite.sources(route, template))
-                    .unwrap_or_default(),
-            };
-            sources.push(example.path.clone());
-
-            for from in sources {
-                let request = Request { path: from, ..example.clone() };
-                let upstream = Request { path: rewrite.apply(&request.path), ..example.clone() };
-                if listener.verdict(route, &request).passes() && has_path(rule, path, &upstream) {
-                    let listener = listener.manager.listener_name();
-                    return Some(Rewritten {
-                        listener,
-                        route,
-                        from: request.path,
-                        to: upstream.path,
-                    });
-                }
-            }
-        }
-    }
-    None
-}
-
-/// Reports a rule that lists a path after its rewrite, although some route reaches that path.
-///
-/// Say that the route for payments is `/v1/payments`, and rewrites its path to `/payments`. A rule
-/// for `/payments` misses these requests, yet looks reached, because a route for `/` matches it.
-fn reached_by_chance(
-    gateway: &Gateway<'_>,
-    listeners: &[&Listener<'_>],
-    rule: &Rule,
-    found: &mut Findings,
-) {
-    // A rule's own routes are those that are wholly guarded or observed, unlike a route for `/`.
-    let is_own =
-        |route: &&Probed<'_>| matches!(coverage(route), Coverage::Guarded | Coverage::Observed);
-    let own: Vec<_> = forwarding(listeners)
-        .filter(is_own)
-        .flat_map(|route| route.guarded_by(&rule.name))
-        .collect();
-
-    for path in &rule.matches.paths {
-        if own.iter().any(|request| has_path(rule, path, request)) || path_text(path) == "/*" {
-            continue;
-        }
-        let Some(Rewritten { listener, route, from, to }) = rewritten(listeners, rule, path) else {
-            continue;
-        };
-
-        // Count only a route that is made for this path: its first example is that path. A wider
-        // route, such as `/shop/` to `/`, also has `/shop/payments`, but may lead to another
-        // service.
-        if route.passed().next().is_some_and(|first| first.path == from) {
-            let what = format!(
-                "this route rewrites the unguarded `{from}` to `{to}`, which the rule `{}` names",
-                rule.name
-            );
-            let place = gateway.place(route.route.node.path(), Some(listener));
-            found.add(
-                Lint::RouteBypassesRule,
-                place,
-                what,
-                format!("the path `{from}` in the rule"),
-            );
-        }
     }
 }

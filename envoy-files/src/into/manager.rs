@@ -51,12 +51,12 @@ pub(super) fn plan(
             plan.explain(reason);
         }
     }
-    obstacles::widenings(target, request, plan);
+    obstacles::report_widenings(target, request, plan);
 
     if !request.attached && is_hand_written(target) {
         return plan_rules_only(target, changes, request, plan);
     }
-    if !obstacles::knows_requests(target, plan) {
+    if !obstacles::require_known_requests(target, plan) {
         return Ok(());
     }
 
@@ -247,7 +247,7 @@ fn plan_rules_only(
     for (index, _) in rules.filter(|(_, rule)| rule.has_default_execute) {
         if let Some(cluster) = own_cluster(target) {
             changes.push(Change::set(format!("rules[{index}].execute.cluster"), cluster));
-        } else if request.rules.is_some() && !obstacles::knows_requests(target, plan) {
+        } else if request.rules.is_some() && !obstacles::require_known_requests(target, plan) {
             return Ok(());
         }
     }

@@ -72,12 +72,14 @@ impl Obstacle {
 }
 
 /// Whether we can tell which routes a rule's requests take. If not, this adds a refusal to `plan`.
-pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
-    lists_routes(target, plan) && ends_with_router(target, plan) && knows_paths(target, plan)
+pub(super) fn require_known_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
+    require_listed_routes(target, plan)
+        && require_router_last(target, plan)
+        && require_known_paths(target, plan)
 }
 
 /// Whether the routes are a list, or come by RDS. If not, this adds a refusal to `plan`.
-fn lists_routes(target: &Target<'_>, plan: &mut Plan) -> bool {
+fn require_listed_routes(target: &Target<'_>, plan: &mut Plan) -> bool {
     if let Some(field) = filters::unsupported_routes(target.manager) {
         let name = field.path().rsplit('.').next().unwrap_or_default();
         let what = format!("the routes come from `{name}`, and not from a list in this file");
@@ -88,7 +90,7 @@ fn lists_routes(target: &Target<'_>, plan: &mut Plan) -> bool {
 }
 
 /// Whether the last filter is Envoy's router. If not, this adds a refusal to `plan`.
-fn ends_with_router(target: &Target<'_>, plan: &mut Plan) -> bool {
+fn require_router_last(target: &Target<'_>, plan: &mut Plan) -> bool {
     let manager = target.manager;
     if !manager.filters.last().is_some_and(|filter| filter.is_router()) {
         let place = target.place(&manager.node.path_of("http_filters"));
@@ -115,7 +117,7 @@ fn ends_with_router(target: &Target<'_>, plan: &mut Plan) -> bool {
 
 /// Whether the rules' paths can be trusted, although a script may rewrite a request's path. If not,
 /// this adds a refusal to `plan`.
-fn knows_paths(target: &Target<'_>, plan: &mut Plan) -> bool {
+fn require_known_paths(target: &Target<'_>, plan: &mut Plan) -> bool {
     let manager = target.manager;
     let script = manager.filters.iter().find(|filter| manager.rewrites_path(filter));
     let Some(script) = script else { return true };
@@ -150,7 +152,7 @@ fn knows_paths(target: &Target<'_>, plan: &mut Plan) -> bool {
 ///
 /// That is a refusal if flags add Latchkey for the first time, because the user wants only these
 /// paths guarded. Otherwise it is a note.
-pub(super) fn widenings(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
+pub(super) fn report_widenings(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
     let changes_paths = request.rules.is_some() || !request.removed_paths.is_empty();
     if !changes_paths {
         return;

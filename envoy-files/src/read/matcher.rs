@@ -148,7 +148,7 @@ impl<'a> Matcher<'a> {
         self.methods.iter().find_map(|test| test.only)
     }
 
-    /// How all its paths begin, apart from case.
+    /// How all its paths begin, apart from case. Empty for a pattern, or if the paths are unknown.
     pub(crate) const fn start(&self) -> &'a str {
         match self.paths {
             Paths::Prefix(path) | Paths::Exact(path) | Paths::Separated(path) => path,

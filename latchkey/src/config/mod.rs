@@ -1,9 +1,8 @@
 //! Builds the server's configuration from its settings, and checks them. An invalid setting stops
 //! the start.
 //!
-//! `latchkey init` saves the address and id of its store next to the settings. That is the
-//! *prepared* store, and a server starts on no other. With the setting `only`, a process runs just
-//! the endpoint for gateways (`state`), or just the admin API.
+//! With the setting `only`, a process runs just the endpoint for gateways (`state`), or just the
+//! admin API. `store_choice` decides which store may be opened, and `secrets` loads the secrets.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,13 +11,17 @@ use std::time::Duration;
 use latchkey_state::StoreUrl;
 use latchkey_state::endpoint::Tokens;
 
-use latchkey_admin_api::{AdminSettings, GatewaySecrets, SecretFile, WebhookSettings};
+use latchkey_admin_api::{AdminSettings, GatewaySecrets, WebhookSettings};
 
+mod data_dir;
 mod deprecated;
 mod deprecated_modules;
+mod flags;
 pub(crate) mod prepared;
+mod secrets;
 mod settings;
 mod sso;
+mod store_choice;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;
@@ -26,17 +29,27 @@ mod tls;
 mod value;
 mod webhooks;
 
+pub(crate) use data_dir::{SQLITE_FILE, default_data_dir, has_default_store};
+pub use flags::Flags;
 pub use prepared::Prepared;
+pub(crate) use secrets::has_secrets;
+pub use secrets::read_tokens;
+use secrets::{secrets, tokens};
+use settings::Settings;
 pub(crate) use settings::written_in;
-pub use settings::{Flags, Variables, process_variables, unknown_variables};
-use settings::{Setting, Settings};
+pub use settings::{Variables, process_variables, unknown_variables};
+pub use store_choice::resolve_store;
+pub(crate) use store_choice::{GuardedStore, resolve_guards, resolve_prepared};
+use store_choice::{must_exist, prepared_store, store};
 pub use tls::TlsFiles;
 use value::Part;
 pub(crate) use value::store as parse_store;
 pub(crate) use webhooks::SECRET_VARIABLE as WEBHOOK_SECRET_VARIABLE;
 
-/// The SQLite file in the data directory.
-pub(crate) const SQLITE_FILE: &str = "state.sqlite";
+// `tests/compatibility/commands.rs` looks for the names of these variables in this file.
+const CONFIG_VARIABLE: &str = "LATCHKEY_CONFIG";
+const SECRET_VARIABLE: &str = "LATCHKEY_SECRET";
+const TOKEN_VARIABLE: &str = "LATCHKEY_TOKEN";
 
 /// A valid configuration.
 #[derive(Clone, Debug)]
@@ -199,98 +212,6 @@ fn logs(settings: &Settings) -> Result<Logs, ConfigError> {
     })
 }
 
-/// The store that `latchkey init` has prepared for the settings file, or else in its folder or the
-/// current one.
-///
-/// A flag or a second settings file must not lead a server past that store. Whoever means another
-/// store there sets `store_must_exist` to false.
-fn prepared_store(
-    settings: &Settings,
-    file: Option<&Path>,
-    variables: &Variables,
-) -> Result<Option<Prepared>, ConfigError> {
-    let must_exist = settings.get(table::STORE_MUST_EXIST);
-    let wants_another_store = must_exist.is_set() && must_exist.parse(value::boolean) == Ok(false);
-
-    let mut prepared = settings.prepared.clone();
-    if prepared.is_none() && !wants_another_store {
-        prepared = Prepared::nearby(file.or(variables.get("LATCHKEY_CONFIG").map(Path::new)))?;
-    }
-    Ok(prepared.map(|prepared| prepared.with_data_dir(data_dir(settings, variables).ok())))
-}
-
-/// Whether a missing or empty store is an error.
-///
-/// `store_must_exist` decides if it is set, if `store` is set, or if the settings file names a data
-/// directory. Otherwise the store must exist once `latchkey init` has run on this machine, so that
-/// a server creates no second store by accident.
-fn must_exist(settings: &Settings, variables: &Variables) -> Result<bool, ConfigError> {
-    let chosen = settings.get(table::STORE_MUST_EXIST);
-    let directory = settings.get(table::DATA_DIR);
-    if chosen.is_set() || settings.get(table::STORE).is_set() || directory.is_in_file() {
-        return chosen.parse(value::boolean);
-    }
-
-    if directory.is_set() {
-        // People also name a data directory only to give the `last-write` file a new place.
-        let file = directory.parse(value::path)?.join(SQLITE_FILE);
-        let has_store = file.metadata().is_ok_and(|metadata| metadata.len() > 0);
-        if has_store {
-            return Ok(false);
-        }
-        if !prepared::find_settings(variables).is_empty() {
-            return Ok(true);
-        }
-    }
-
-    // The pointer file shows that `init` has run here, even if the settings' folder was renamed.
-    let default_directory = default_data_dir(variables);
-    Ok(default_directory.is_some_and(|folder| folder.join(prepared::POINTER_FILE).exists()))
-}
-
-/// The store of a server with these settings.
-///
-/// # Errors
-/// If the file or a setting of the store is invalid.
-pub fn resolve_store(
-    config: Option<&Path>,
-    flags: &Flags,
-    variables: &Variables,
-) -> Result<StoreUrl, ConfigError> {
-    store(&Settings::read(config, flags, variables)?, variables)
-}
-
-/// A command's store, with what protects the command from opening a wrong one.
-pub(crate) struct GuardedStore {
-    pub(crate) url: StoreUrl,
-    pub(crate) must_exist: bool,
-    /// What `latchkey init` has prepared at `url`.
-    pub(crate) prepared: Option<Prepared>,
-}
-
-pub(crate) fn resolve_guards(
-    config: Option<&Path>,
-    flags: &Flags,
-    variables: &Variables,
-) -> Result<GuardedStore, ConfigError> {
-    let settings = Settings::read(config, flags, variables)?;
-    let url = store(&settings, variables)?;
-    let prepared =
-        prepared_store(&settings, config, variables)?.filter(|prepared| prepared.is_at(&url));
-    let must_exist = must_exist(&settings, variables)? || prepared.is_some();
-    Ok(GuardedStore { url, must_exist, prepared })
-}
-
-/// What `latchkey init` has prepared for a settings file, even if that file names another store by
-/// now.
-pub(crate) fn resolve_prepared(
-    config: &Path,
-    variables: &Variables,
-) -> Result<Option<Prepared>, ConfigError> {
-    let settings = Settings::read(Some(config), &Flags::default(), variables)?;
-    prepared_store(&settings, Some(config), variables)
-}
-
 /// The gateways' secrets of a server with these settings.
 ///
 /// # Errors
@@ -358,122 +279,4 @@ fn admin(
         webhooks,
     };
     Ok(listen.map(|listen| AdminConfig { listen, settings }))
-}
-
-fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets, ConfigError> {
-    let file = settings.get(table::SECRET_FILE);
-    match secret_from_variable("LATCHKEY_SECRET", &file, settings, variables)? {
-        Some(text) => Ok(GatewaySecrets::Text(text.clone())),
-        None if file.is_set() => {
-            file.parse(value::readable_file).map(SecretFile::open).map(GatewaySecrets::File)
-        }
-        None => Ok(GatewaySecrets::None),
-    }
-}
-
-fn tokens(settings: &Settings, variables: &Variables) -> Result<Tokens, ConfigError> {
-    let file = settings.get(table::TOKEN_FILE);
-    match secret_from_variable("LATCHKEY_TOKEN", &file, settings, variables)? {
-        Some(text) => parse_tokens(text)
-            .map_err(|error| ConfigError(format!("token (from LATCHKEY_TOKEN): {error}"))),
-        None if file.is_set() => file.parse(|path| read_tokens(Path::new(path))),
-        None => Ok(Tokens::none()),
-    }
-}
-
-/// The secret in the variable `name`, or in what `latchkey init` has saved. `None` if there is
-/// none, or if the setting `file` names a file, which the caller then reads.
-///
-/// Having both the variable and the file is an error only if the file lacks the variable's value,
-/// because a terminal that also starts Envoy has the variable anyway.
-fn secret_from_variable<'a>(
-    name: &str,
-    file: &Setting,
-    settings: &'a Settings,
-    variables: &'a Variables,
-) -> Result<Option<&'a String>, ConfigError> {
-    let value = variables.get(name);
-    if !file.is_set() {
-        return Ok(value.or(settings.from_init.get(name)));
-    }
-    if let Some(value) = value {
-        let in_file = std::fs::read_to_string(file.parse(value::path)?);
-        if !in_file.is_ok_and(|text| has_secrets(&text, value)) {
-            return Err(file.error(format!("{name} is set too. Remove one of them.")));
-        }
-    }
-    Ok(None)
-}
-
-/// Whether `all` has each of the `wanted` secrets or tokens. White space separates them.
-pub(crate) fn has_secrets(all: &str, wanted: &str) -> bool {
-    wanted.split_whitespace().all(|secret| all.split_whitespace().any(|known| known == secret))
-}
-
-/// Reads the tokens of gateways from a file.
-///
-/// # Errors
-/// If it is unreadable or invalid.
-pub fn read_tokens(path: &Path) -> Result<Tokens, String> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| format!("cannot read {}: {error}. Check the path.", path.display()))?;
-    parse_tokens(&text)
-}
-
-fn parse_tokens(text: &str) -> Result<Tokens, String> {
-    Tokens::parse(text).map_err(|error| {
-        format!(
-            "{error}. A token has at least 16 visible ASCII characters, for example from `openssl \
-             rand -hex 32`."
-        )
-    })
-}
-
-fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigError> {
-    let store = settings.get(table::STORE);
-    if !store.is_set() {
-        let url = StoreUrl::sqlite(&data_dir(settings, variables)?.join(SQLITE_FILE));
-        return match &settings.prepared {
-            Some(prepared) if !prepared.is_at(&url) => Err(ConfigError(format!(
-                "the settings name no store, and `latchkey init` has prepared {} here. Run \
-                 `latchkey init` with that store again.",
-                prepared.url
-            ))),
-            Some(_) | None => Ok(url),
-        };
-    }
-
-    let url = store.parse(value::store)?;
-    if url.has_password() && store.is_flag() {
-        return Err(store.error(
-            "the URL contains a password, and other users can read flags. Set LATCHKEY_STORE, use \
-             the configuration file, or add ?password_file= to the URL.",
-        ));
-    }
-    Ok(url)
-}
-
-/// The data directory, by the XDG specification, which ignores relative paths.
-pub(crate) fn default_data_dir(variables: &Variables) -> Option<PathBuf> {
-    let absolute = |name| variables.get(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let home = || Some(absolute("HOME")?.join(".local/share"));
-    absolute("XDG_DATA_HOME").or_else(home).map(|data| data.join("latchkey"))
-}
-
-/// Whether the SQLite file exists that a server without settings uses.
-pub(crate) fn has_default_store(variables: &Variables) -> bool {
-    default_data_dir(variables).is_some_and(|folder| folder.join(SQLITE_FILE).exists())
-}
-
-fn data_dir(settings: &Settings, variables: &Variables) -> Result<PathBuf, ConfigError> {
-    let setting = settings.get(table::DATA_DIR);
-    if setting.is_set() {
-        return setting.parse(value::path);
-    }
-    default_data_dir(variables).ok_or_else(|| {
-        setting.error(
-            "neither XDG_DATA_HOME nor HOME is an absolute path. Set data_dir to a directory for \
-             the SQLite file, or set store.",
-        )
-    })
 }

@@ -356,7 +356,8 @@ fn check_filter_repeats(
     }
 }
 
-/// The part of a filter's scripts that handles responses.
+/// The part of a filter's scripts that handles responses. Empty if the filter is not Lua, or has
+/// no `envoy_on_response`.
 fn response_script(filter: &Filter<'_>) -> String {
     if filter.kind != "Lua" {
         return String::new();

@@ -1,6 +1,7 @@
 //! `latchkey store`: commands for a whole store.
 
 mod acknowledge;
+mod backup;
 mod compare;
 mod copy;
 mod inspect;
@@ -126,7 +127,7 @@ pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
             let options = CopyOptions { moves: *moves, keep_decisions: *keep_decisions };
             copy::copy(from, to, options, *json).await
         }
-        StoreCommand::Backup { file, store } => copy::backup(file, store).await,
+        StoreCommand::Backup { file, store } => backup::backup(file, store).await,
         StoreCommand::Restore { file, merge, keep_decisions, store } => {
             let options =
                 restore::RestoreOptions { merge: *merge, keep_decisions: *keep_decisions };

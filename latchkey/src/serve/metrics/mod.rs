@@ -129,6 +129,7 @@ impl Metrics {
         text.0
     }
 
+    /// `None` without an admin API, and also if the store is too slow or too damaged for a status.
     async fn findings(&self) -> Option<Vec<Finding>> {
         let admin = self.admin.clone()?;
         self.findings.get(async move { admin.findings().await }).await
