@@ -81,27 +81,30 @@ impl Execution {
         is_outage: bool,
         out: &mut Vec<Command>,
     ) {
+        // How long the worker itself has been too busy, since the client began to wait.
         let delay_us = delay.lost_us().saturating_sub(self.lost_before_us);
-        let working_us = now_us.saturating_sub(delay_us.min(OVERLOAD_WAIT_MAX_US));
+        let now_without_delay_us = now_us.saturating_sub(delay_us.min(OVERLOAD_WAIT_MAX_US));
 
         match self.stage {
             Stage::Claiming { give_up_us, .. } if now_us >= give_up_us => {
-                // The worker itself is to blame if the server owes it no reply, or if it was too
-                // slow to get one. Then only an outage shows that the server has failed too.
-                let is_to_blame =
-                    !self.has_missed_reply(now_us) || delay.was_slow_since(self.lost_before_us);
-                let is_over = self.claim.subject.is_session
+                // A session's request gets no extra time, because it never waits for overload.
+                let cannot_wait_longer = self.claim.subject.is_session
                     || now_us.saturating_sub(self.arrived_us) >= OVERLOAD_WAIT_MAX_US;
-                let has_waited = is_over || now_us.saturating_sub(delay_us) >= give_up_us;
-                let has_server_failed = has_waited && (is_outage || !is_to_blame);
+                let has_server_had_its_time = now_us.saturating_sub(delay_us) >= give_up_us;
+                if !has_server_had_its_time && !cannot_wait_longer {
+                    return;
+                }
 
-                if has_server_failed {
+                // Only a failed server may let a request pass unguarded. A missing reply shows a
+                // failure only if the worker was fast enough to get it.
+                let was_worker_slow = delay.was_slow_since(self.lost_before_us);
+                if is_outage || (self.has_missed_reply(now_us) && !was_worker_slow) {
                     self.give_up(rule, state_failure(rule, &self.claim), out);
-                } else if is_over {
+                } else if cannot_wait_longer {
                     self.give_up_as_overloaded(rule, out);
                 }
             }
-            Stage::Reporting { answer_by_us, .. } if working_us >= answer_by_us => {
+            Stage::Reporting { answer_by_us, .. } if now_without_delay_us >= answer_by_us => {
                 self.answer_with_fresh_response(Stored::NotInTime, out);
             }
             Stage::Claiming { .. }

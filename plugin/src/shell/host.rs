@@ -284,7 +284,8 @@ impl Host for Envoy {
 
         // Encode the protobuf `DeclarePropertyArguments`: field 1 is the name, and field 5 the life
         // span. The other fields keep their defaults (bytes, writable).
-        let Ok(length) = u8::try_from(name.len()) else { return };
+        // A length of one byte ends at 127.
+        let Ok(length @ ..128) = u8::try_from(name.len()) else { return };
         let mut arguments = vec![NAME_TAG, length];
         arguments.extend(name.as_bytes());
         arguments.extend([SPAN_TAG, SPAN_DOWNSTREAM_REQUEST]);

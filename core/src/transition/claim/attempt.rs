@@ -61,8 +61,9 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         changed_at: env.now,
         history: History::default(),
         state: in_progress(&claim.terms, env),
-        // The trail notes whether a different request may take this key. Without one, none ever
-        // can. That is needed for older filters, which report some unknown outcomes as retryable.
+        // While its trail shows no effect, the key may pass to a different request. Older filters
+        // report some unknown outcomes as without effect, so their keys get no trail, and stay with
+        // their first request.
         trail: (!claim.is_of_older_filter()).then(Trail::default),
         attempts: Attempts::default(),
         kept_until: StoreTime(0),
@@ -76,7 +77,8 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
 
 /// The owner has not got the reply to its claim, and claims again. No new attempt starts.
 pub(super) fn grant_again(mut record: Record, env: &Env) -> Step {
-    // After a store outage, competing claims see an extended lease, but the lease's owner does not.
+    // The function `lease_left_us` extends the lease after an outage of the store, for competing
+    // claims. The owner must go by the stored lease, which the record's method returns.
     let mut own_lease_left_us = if env.is_enabled(Safeguard::OwnLeaseByRecord) {
         record.lease_left_us(env.now)
     } else {
@@ -142,17 +144,19 @@ fn grant_next(mut record: Record, claim: &Claim, last: LastAttempt, env: &Env) -
     if last.may_have_succeeded && !is_released {
         record.suspect_latest(&mut counts);
     }
-    // The service may know the key by now, so no different request may take it later.
+    // The service may know the key by now, so no different request may take it later. A binding
+    // that only follows from the key's history is written down too, since that history is bounded.
     if last.may_have_succeeded || record.is_bound_to_request() || claim.is_of_older_filter() {
         record.bind_to_request();
     }
     record.note_unreported_attempt(env);
     if !env.is_enabled(Safeguard::UnknownIsRemembered) {
+        // Only in tests: forget the earlier attempts, as if an operator had cleared them.
         record.attempts.clear(ClearedBy::Operator, |_| true);
     }
 
     change_owner(&mut record, claim, env);
-    take_durations(&mut record, &claim.terms);
+    take_latest_limits(&mut record, &claim.terms);
     let state = in_progress(&record.terms, env);
     record.enter_as_is(state, env);
 
@@ -199,7 +203,7 @@ fn change_owner(record: &mut Record, claim: &Claim, env: &Env) {
 
 /// The latest claim sets the lease, the retention and `keys_max`. The record's other settings stay
 /// as they are.
-fn take_durations(record: &mut Record, claimed: &Terms) {
+fn take_latest_limits(record: &mut Record, claimed: &Terms) {
     record.terms.lease_us = claimed.lease_us;
     // `strangers` are the limits for requests without authentication.
     if let Some(stored_limits) = &mut record.terms.strangers
@@ -223,8 +227,8 @@ fn budgets_for_retry(record: &Record, budget: Budget) -> Budget {
         State::Retryable { released: true, .. } => NO_BUDGET,
         // The last response asked for this request, as a redirect or a 402 does.
         _ if record.invites_next_request() => NO_BUDGET,
-        // No retry token is needed: if only forged webhooks were refused so far, this is the real
-        // one's first delivery.
+        // The service has refused each delivery of this webhook so far (a status, and nothing
+        // unknown). They may all have been forged, and then this is the real one's first delivery.
         State::Retryable { last_status: Some(_), unknown: false, .. }
             if record.terms.allows_forged_events() && !record.is_bound_to_request() =>
         {

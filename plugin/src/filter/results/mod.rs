@@ -4,9 +4,8 @@
 //! Only the gateway knows the result: it rejects some requests alone, and a server's reply can get
 //! lost. The counts become reports, which wait here until a server has taken them. So they outlast
 //! an outage of all servers.
-//!
-//! A *miss* is a request that has passed unguarded, such as a POST without a rule or without a key.
-//! Operators use the misses to find gaps in their rules.
+
+mod misses;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -15,15 +14,13 @@ use std::rc::Rc;
 use latchkey_core::config::{ClientName, Config};
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::problem::Kind;
-use latchkey_core::request::misses::{IgnoredKey, MissCounts, Missed, Reason, keep_leading};
-use latchkey_core::wire::state_v1::{MissCount, ResultCount, ResultReport};
+use latchkey_core::request::misses::{Missed, Reason};
+use latchkey_core::wire::state_v1::{ResultCount, ResultReport};
 
+use self::misses::Misses;
 use super::host::{Host, IdMap};
 use crate::engine::SlowPart;
 use crate::responses::{BYPASSED, EXECUTED, REPLAYED};
-
-/// How many paths of unguarded requests may gather before only the most frequent ones are kept.
-const PATHS_BEFORE_TRIM: usize = 8 * PATHS_MAX;
 
 /// The client has hung up before it had a response.
 pub(super) const ABANDONED: &str = "abandoned";
@@ -46,10 +43,6 @@ const REPORT_EVERY_US: u64 = 5_000_000;
 /// counts accumulate for the next report.
 const UNSENT_MAX: usize = 24;
 
-/// The most paths that a report names. Up to eight times as many are counted in between, so that a
-/// payment's path can stand out among a scanner's.
-const PATHS_MAX: usize = 64;
-
 /// How often the filter asks for Envoy's log level, which operators can change at any time.
 const LOG_LEVEL_EVERY_US: u64 = 1_000_000;
 
@@ -60,21 +53,6 @@ pub(super) struct Attribution {
     pub(super) rule: Option<usize>,
     /// The client's name, masked if it is a credential. Empty if it is unknown.
     pub(super) client: String,
-}
-
-/// Counts of misses, by their kind and by a text such as `POST /pay`. Each entry is an array with
-/// one counter. The empty text collects the misses whose path is rare, unknown or not stored.
-type Misses = MissCounts<MissKind, 1>;
-
-/// What some misses have in common, apart from their path.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct MissKind {
-    rule: Option<usize>,
-    reason: Reason,
-    /// Whether the request may have been a payment.
-    may_pay: bool,
-    /// What the rule lacks, if the request has a key.
-    ignored_key: Option<IgnoredKey>,
 }
 
 /// What a client has got.
@@ -217,8 +195,8 @@ impl Results {
 
         let headline = match request.meaning {
             Some(meaning) if matches!(result, EXECUTED | REPLAYED) => meaning.headline(),
-            // The request whose response was lost gets the same error code as its retries, which do
-            // not run. Only a request that ran has a meaning.
+            // A request without a meaning has not run. So this is a stopped retry, and not the
+            // request whose response was lost, which gets the same error code.
             None if reports_unknown_outcome(result) => STOPPED,
             Some(_) | None => "",
         };
@@ -264,41 +242,6 @@ impl Results {
         count.requests = count.requests.saturating_add(1);
         if is_conflict {
             count.conflicts = count.conflicts.saturating_add(1);
-        }
-    }
-
-    /// Counts the active stream's unguarded request once for each rule that it has nearly matched,
-    /// or once if there is none. Its response's `status` helps to tell whether it may have paid.
-    pub(super) fn count_missed(&self, mut missed: Missed, status: Option<u16>) {
-        let Ok(mut misses) = self.misses.try_borrow_mut() else { return };
-        let may_pay = missed.may_pay(status);
-
-        // Each reason needs the request's text. `repeat_n` moves it into the last copy.
-        let copies = std::iter::repeat_n(missed.request, missed.reasons.len());
-        for ((rule, reason), request) in missed.reasons.into_iter().zip(copies) {
-            if self.is_debugging.get() {
-                self.host.note_miss(rule, reason);
-                self.log("missed", rule, &format!("reason={} request={request:?}", reason.name()));
-            }
-            let ignored_by_rule = missed.ignored_key.take_if(|(index, _)| rule == Some(*index));
-            let ignored_key = ignored_by_rule.map(|(_, ignored)| ignored);
-            let kind = MissKind { rule, reason, may_pay, ignored_key };
-            let [requests] = misses.entry((kind, request)).or_default();
-            *requests = requests.saturating_add(1);
-        }
-
-        self.trim_misses(&mut misses);
-    }
-
-    /// Bounds the memory of `misses`: keeps the most frequent paths, and sums up the others under
-    /// an empty path.
-    fn trim_misses(&self, misses: &mut Misses) {
-        // Those sums need room too: one for each rule, reason or way to ignore a key, and value of
-        // `may_pay`.
-        let kinds = const { 2 * (Reason::ALL.len() + IgnoredKey::KINDS_MAX) };
-        let sums = self.rule_names.len().saturating_mul(kinds);
-        if misses.len() > sums.saturating_add(PATHS_BEFORE_TRIM) {
-            keep_leading(misses, PATHS_MAX);
         }
     }
 
@@ -364,27 +307,6 @@ impl Results {
                 conflicts: Some(count.conflicts.into()),
                 headline: headline.to_owned(),
                 is_fixed_client: self.has_fixed_client(attribution.rule),
-            })
-            .collect()
-    }
-
-    fn take_misses(&self) -> Vec<MissCount> {
-        let mut misses = self.misses.take();
-        keep_leading(&mut misses, PATHS_MAX);
-
-        misses
-            .into_iter()
-            .map(|((kind, request), [requests])| {
-                let IgnoredKey { methods, also } = kind.ignored_key.unwrap_or_default();
-                MissCount {
-                    rule: self.rule_name(kind.rule).to_owned(),
-                    reason: kind.reason.name().to_owned(),
-                    request,
-                    may_pay: kind.may_pay,
-                    requests,
-                    needed_methods: methods,
-                    needed_key_headers: also,
-                }
             })
             .collect()
     }
