@@ -15,9 +15,11 @@ pub(crate) fn default_data_dir(variables: &Variables) -> Option<PathBuf> {
     absolute("XDG_DATA_HOME").or_else(home).map(|data| data.join("latchkey"))
 }
 
-/// Whether the SQLite file exists that a server without settings uses.
-pub(crate) fn has_default_store(variables: &Variables) -> bool {
+/// Whether a command without flags finds a store: the default SQLite file, or the one that
+/// `latchkey init` has prepared.
+pub(crate) fn has_own_store(variables: &Variables) -> bool {
     default_data_dir(variables).is_some_and(|folder| folder.join(SQLITE_FILE).exists())
+        || !super::prepared::find_settings(variables).is_empty()
 }
 
 pub(super) fn data_dir(settings: &Settings, variables: &Variables) -> Result<PathBuf, ConfigError> {

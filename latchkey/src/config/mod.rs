@@ -29,7 +29,7 @@ mod tls;
 mod value;
 mod webhooks;
 
-pub(crate) use data_dir::{SQLITE_FILE, default_data_dir, has_default_store};
+pub(crate) use data_dir::{SQLITE_FILE, default_data_dir, has_own_store};
 pub use flags::Flags;
 pub use prepared::Prepared;
 pub(crate) use secrets::has_secrets;

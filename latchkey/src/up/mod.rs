@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, ensure};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::config::{default_data_dir, has_default_store, process_variables};
+use crate::config::{default_data_dir, has_own_store, process_variables};
 use crate::output::print;
 use crate::running_up::RunningUp;
 pub(crate) use arguments::UpArguments;
@@ -122,7 +122,7 @@ fn described(gateway: &Gateway) -> RunningUp {
 /// The command that creates a token. It names the store only if `latchkey token` would not find it.
 fn token_command(gateway: &Gateway, is_registered: bool) -> String {
     let create = "latchkey token create --name me --role operator";
-    let is_alone = RunningUp::all().len() == 1 && !has_default_store(&process_variables());
+    let is_alone = RunningUp::all().len() == 1 && !has_own_store(&process_variables());
     if is_registered && is_alone {
         return format!("export LATCHKEY_ADMIN_TOKEN=\"$({create})\"");
     }

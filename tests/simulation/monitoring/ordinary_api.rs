@@ -69,8 +69,8 @@ async fn an_ignored_key_is_noted_for_hours_until_the_gateway_has_restarted() {
     site.send(0, put("").with("x-idempotency-key", "ignored")).await;
     site.pass(2 * 60 * 60).await;
     let note = site.note_about_ignored_keys().await.unwrap();
-    let lines = "`\"match\": { \"methods\": [\"POST\", \"PATCH\", \"PUT\"] }`, and put \
-                 `\"also\": [\"x-idempotency-key\"]` into";
+    let lines = "`\"match\": { \"methods\": [\"POST\", \"PATCH\", \"PUT\"] }` and \
+                 `\"key\": { \"also\": [\"x-idempotency-key\"] }` into";
     assert!(note.starts_with("1 request had") && note.contains(lines), "{note}");
 
     site.stopped.insert(0);

@@ -59,22 +59,26 @@ impl<'a> IgnoredKeys<'a> {
 
     /// A note shows no remedy, so the text has the lines to add.
     fn note(&self, rule: &str) -> Finding {
-        let mut steps = Vec::new();
+        let mut fields = Vec::new();
         if !self.methods.is_empty() {
-            steps.push(format!(r#"give the rule `"match": {{ "methods": {:?} }}`"#, self.methods));
+            fields.push(format!(r#"`"match": {{ "methods": {:?} }}`"#, self.methods));
         }
         if !self.key_headers.is_empty() {
-            steps.push(format!(r#"put `"also": {:?}` into the rule's `key`"#, self.key_headers));
+            fields.push(format!(r#"`"key": {{ "also": {:?} }}`"#, self.key_headers));
         }
 
-        let text = format!(
+        let mut text = format!(
             "{} had a key that the rule {rule} ignored, the last at {}{}. Their retries run again. \
-             To guard them, {}",
+             To guard them, merge {} into the rule",
             many(self.requests, "request"),
             clock(self.last_s),
             of_request(self.example),
-            steps.join(", and "),
+            fields.join(" and "),
         );
+        if !self.methods.is_empty() {
+            text += ". If the rule requires keys, the new methods then need them too";
+        }
+
         let finding = line(FindingKind::Unguarded, text, MISSES, "");
         of_rule(rule, Level::Note, Finding { times_s: vec![self.last_s], ..finding })
     }

@@ -41,8 +41,8 @@ const RELEASES_ORDER: &str =
     "A release frees the whole order: the next request runs, also with another key.";
 
 const NEEDS_SAME_CREDENTIAL: &str = "Only a retry with the first request's credential runs. With a \
-    renewed token, it gets 422. To let that retry run, also delete the key, while it still waits \
-    for its retry: `latchkey keys delete KEY --if-released`.";
+    renewed token, it gets 422. To let that retry run, delete the key after the release: \
+    `latchkey keys delete KEY --if-retryable`.";
 
 const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such as 402, frees it: \
     a request with another key then runs.";

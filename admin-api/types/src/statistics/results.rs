@@ -93,7 +93,7 @@ pub fn remedy(code: &str) -> &'static str {
         }
         KeyReused => {
             "The client uses one key for several operations, or builds each retry again. Send it \
-             its report."
+             its report. If the rule compares credentials, a renewed token gets this error too."
         }
         RequestInProgress => {
             "A duplicate came while its request ran. If clients time out early, let duplicates \

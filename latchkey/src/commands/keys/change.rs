@@ -62,8 +62,8 @@ pub(super) struct Wanted {
     pub(super) despite: Vec<DoubtKind>,
     /// The digest that `--dry-run` has printed, if only that selection may change.
     pub(super) previewed: Option<String>,
-    /// Whether only a released key that still waits for its retry may change.
-    pub(super) if_released: bool,
+    /// Whether only a key whose next retry would run anyway may change.
+    pub(super) if_retryable: bool,
 }
 
 impl Wanted {
@@ -75,7 +75,7 @@ impl Wanted {
             response: None,
             despite: overrides.despite.clone(),
             previewed: None,
-            if_released: false,
+            if_retryable: false,
         }
     }
 
@@ -181,9 +181,10 @@ pub(super) fn change_keys(
     if let Some(previewed) = &wanted.previewed {
         dry_run::ensure_previewed(&keys, previewed)?;
     }
-    if wanted.if_released && !keys.iter().all(|key| key.released) {
-        let why = "The key was not released, or a retry has run since. Nothing was changed. Look \
-                   at it with `latchkey keys show`.";
+    if wanted.if_retryable && !keys.iter().all(|key| key.state == KeyState::Retryable) {
+        let why = "The key does not wait for a retry. Nothing was changed. If it is stuck, decide \
+                   it first. If it has a result, its request has run, so keep it. See `latchkey \
+                   keys show`.";
         return Err(Failure::NotDone(why.to_owned()));
     }
     // A filter that matches one key today is still a selection.
@@ -200,7 +201,7 @@ pub(super) fn change_keys(
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
 
-    if wanted.if_released {
+    if wanted.if_retryable {
         wait_until_deletable(&keys, now_us);
     }
     let results = send_in_chunks(&client, wanted, &keys, &reason, change)?;

@@ -30,9 +30,9 @@ pub struct DeleteArguments {
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
 
-    /// Change nothing unless the key was released, and no retry has run since
+    /// Change nothing unless the key still waits for its retry, as after a release
     #[arg(long)]
-    pub if_released: bool,
+    pub if_retryable: bool,
 
     /// The safety warnings that you override.
     #[command(flatten)]
@@ -44,7 +44,7 @@ pub struct DeleteArguments {
 }
 
 pub(super) fn run(arguments: &DeleteArguments) -> Result<(), Failure> {
-    let DeleteArguments { key, client, if_released, overrides, change, deprecated, namespace } =
+    let DeleteArguments { key, client, if_retryable, overrides, change, deprecated, namespace } =
         arguments;
     let namespace = namespace.namespace.clone();
     let filters = Filters { client: client.clone(), namespace, ..Default::default() };
@@ -53,7 +53,7 @@ pub(super) fn run(arguments: &DeleteArguments) -> Result<(), Failure> {
 
     let force = false;
     let wanted =
-        Wanted { if_released: *if_released, ..Wanted::new(KeyAction::Delete, force, overrides) };
+        Wanted { if_retryable: *if_retryable, ..Wanted::new(KeyAction::Delete, force, overrides) };
     let preview_end = "";
     change_keys(&which, change, &wanted, preview_end)
 }

@@ -7,7 +7,7 @@
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream};
 use std::time::Duration;
 
-use crate::config::{Variables, has_default_store, prepared};
+use crate::config::{Variables, has_own_store};
 use crate::environment;
 use crate::output::print_aside;
 use crate::running_up::RunningUp;
@@ -48,9 +48,7 @@ pub(crate) fn store_variables(mut variables: Variables) -> Variables {
     }
 
     match RunningUp::all().as_slice() {
-        [up] if !has_default_store(&variables)
-            && prepared::find_settings(&variables).is_empty() =>
-        {
+        [up] if !has_own_store(&variables) => {
             variables.insert("LATCHKEY_DATA_DIR".to_owned(), up.data_dir.display().to_string());
 
             let secrets = environment::read(&up.data_dir.join(environment::FILE), &up.secret_names);

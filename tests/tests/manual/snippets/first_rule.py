@@ -67,10 +67,10 @@ class FirstRule(Case):
                 self.passes_unguarded(**request)
 
             note = until("the note has all requests", lambda name=name: self.note(f"6 requests had a key that the rule {name} "))
-            methods, also = re.findall(r"`(\".*?)`", note)
+            methods, key = re.findall(r"`(\".*?)`", note)
 
         rule = guide_rule(**fields(methods))
-        rule["key"] |= fields(also)
+        rule["key"] |= fields(key)["key"]
         self.add_filter_to(API, rule, state=STATE)
         self.runs_once("post", **PAYOUT)
         for request in requests:

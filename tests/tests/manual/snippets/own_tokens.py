@@ -22,6 +22,7 @@ CALLERS = {
     "ann-lee": Reply(200, {"id": "Ann, Lee"}),
     "ann-roe": Reply(200, {"id": "Ann, Roe"}),
     "expired": Reply(401, {"id": 1}),
+    "moved": Reply(302, {"id": 1}),
     "limited": Reply(429, {"id": 1}),
     "broken": Reply(500, {"id": 1}),
     "crashing": crash,
@@ -35,6 +36,12 @@ CALLERS = {
 }
 
 
+def who_calls(request):
+    token = request.headers.get("authorization", "").removeprefix("Bearer ")
+    session = request.headers.get("cookie", "").removeprefix("session=")
+    return CALLERS.get(token or session, Reply(401))(request)
+
+
 def as_caller(token, **headers):
     return {"path": PATH, "headers": {"authorization": token and f"Bearer {token}", **headers}}
 
@@ -42,7 +49,7 @@ def as_caller(token, **headers):
 class EnvoyAsks(Case):
     def setUp(self):
         super().setUp()
-        logins = Service(lambda request: CALLERS[request.headers["authorization"].removeprefix("Bearer ")](request))
+        logins = Service(who_calls)
         self.addCleanup(logins.server_close)
         self.addCleanup(logins.shutdown)
 
@@ -53,7 +60,8 @@ class EnvoyAsks(Case):
         cluster = API.partition("  clusters:\n")[2]
         file += cluster.replace("payouts", "logins").replace("8080", str(logins.server_port))
         client = fields(inline("docs/identify.md", '"client": { "header": "x-client-id" }'))
-        self.gateway = self.add_filter_to(file, guide_rule(**client), state={"timeout_ms": 2500})
+        rule = guide_rule(**client, key={"required": False, "also": ["x-idempotency-key"]})
+        self.gateway = self.add_filter_to(file.replace("prefix: /v1/", "prefix: /"), rule, state={"timeout_ms": 2500})
 
     def test_the_file_passes_a_strict_check(self):
         self.gateway.run(LATCHKEY, "check", "rules.json", "--envoy", "envoy.yaml", "--strict")
@@ -61,6 +69,8 @@ class EnvoyAsks(Case):
     def test_a_renewed_token_gets_the_replay_and_no_other_caller_does(self):
         self.runs_once("key", **as_caller("alice-1"))
         self.replays("key", **as_caller("alice-2"))
+        self.replays("key", **as_caller(None, cookie="session=alice-2"))
+        self.replays(None, **as_caller("alice-2", **{"x-idempotency-key": "key"}))
         for other in ("bob", "ann-lee", "ann-roe"):
             self.runs_once("key", **as_caller(other, **{"x-client-id": "1"}))
 
@@ -77,17 +87,18 @@ class EnvoyAsks(Case):
     def test_without_a_sure_name_nothing_runs_and_nothing_is_replayed(self):
         self.runs_once("key", **as_caller("alice-1"))
         for status, tokens in [
-            (401, ["expired"]),
-            (503, ["limited", "broken", "crashing"]),
-            (400, [None, "forbidden", "guest", "fraction", "escaped", "list", "page", "empty"]),
+            (401, ["expired", None]),
+            (403, ["forbidden"]),
+            (503, ["limited", "broken", "crashing", "moved", "guest", "fraction", "escaped", "list", "page", "empty"]),
         ]:
             for token in tokens:
                 response = self.stops("key", **as_caller(token, **{"x-client-id": "1"}))
                 self.assertEqual(response.status, status, token)
 
-    def test_a_request_without_a_key_passes_without_the_name_that_it_has_sent(self):
-        self.runs(None, **as_caller("broken", **{"x-client-id": "1"}))
-        self.assertNotIn("x-client-id", self.service.requests[-1].headers)
+    def test_other_requests_pass_unasked_and_without_the_name_that_they_have_sent(self):
+        for key, path in [(None, PATH), ("key", "/oauth/token")]:
+            self.runs(key, **as_caller("expired", **{"x-client-id": "1"}) | {"path": path})
+            self.assertNotIn("x-client-id", self.service.requests[-1].headers)
 
 
 class RuleCompares(Case):
@@ -103,13 +114,14 @@ class RuleCompares(Case):
         key, why = str(uuid.uuid4()), ["--reason", "not in the log", "--yes"]
         self.holds(key, reply=Reply(500), **as_caller("alice-1"))
         self.find(key)
-        way_on = inline("docs/identify.md", "latchkey keys delete KEY --if-released")
+        way_on = inline("docs/identify.md", "latchkey keys delete KEY --if-retryable")
         delete = [*way_on.replace("KEY", key).split()[1:], *why]
 
         preview = self.server.command("keys", "release", key, "--dry-run")
         self.assertIn(way_on, preview.stdout + preview.stderr)
         self.assertEqual(self.server.command(*delete).returncode, 1)
         self.assertEqual(self.server.command("keys", "release", key, *why).returncode, 0)
+        self.runs(key, reply=Reply(401), **as_caller("alice-1"))
         self.rejects("key-reused", key, **as_caller("alice-2"))
 
         deleted = self.server.command(*delete)
@@ -124,6 +136,6 @@ class RuleCompares(Case):
         self.assertEqual(self.server.command("keys", "release", key, *why).returncode, 0)
         self.runs(key, **as_caller("alice-1"))
 
-        refused = self.server.command("keys", "delete", key, "--if-released", *why)
-        self.assertIn("a retry has run since", refused.stderr)
+        refused = self.server.command("keys", "delete", key, "--if-retryable", *why)
+        self.assertIn("does not wait for a retry", refused.stderr)
         self.replays(key, **as_caller("alice-1"))
