@@ -24,8 +24,8 @@ use crate::config::{
 use crate::output::print_aside;
 use crate::store::stamp_file;
 
-/// Fails if a switch to the target would leave keys behind. Returns whether the target has been
-/// used before.
+/// Fails if a switch to the target would leave keys behind. Returns whether the target has keys or
+/// tokens.
 pub(super) async fn examine(
     target: &Target,
     settings: &Settings,
@@ -38,8 +38,9 @@ pub(super) async fn examine(
     let data_dir =
         variables.get("LATCHKEY_DATA_DIR").or(settings.written.get(table::DATA_DIR.name));
     let data_dir = data_dir.map(PathBuf::from);
-    let folder = data_dir.clone().or_else(|| default_data_dir(variables));
-    let prepared = settings.prepared.clone().map(|prepared| prepared.with_data_dir(folder));
+    let data_dir_or_default = data_dir.clone().or_else(|| default_data_dir(variables));
+    let prepared =
+        settings.prepared.clone().map(|prepared| prepared.with_data_dir(data_dir_or_default));
     let expected = stamp_file::expected(prepared.as_ref()).map_err(|why| refusal(&why))?;
 
     let Contents { found, is_in_use } =
@@ -78,8 +79,8 @@ struct Switch<'a> {
 }
 
 impl Switch<'_> {
-    /// Fails if the target is a copy of `old` on which operators have decided keys. Only a person
-    /// knows whether that was practice, and a move asks.
+    /// Fails if the target is a copy of `old` on which operators have released, resolved or deleted
+    /// keys. They may only have been trying the copy out. `store copy --move` lets a person choose.
     async fn ensure_no_decisions_since(&self, old: &StoreUrl) -> Result<(), Failure> {
         let new = &self.target.url;
         let may_be_copy = self.found.has_data && old.address() != new.address();
@@ -103,10 +104,11 @@ impl Switch<'_> {
             return None;
         }
 
-        // An old copy of `old`, as from a trial, has no data of its own: a move fills it again.
-        let is_old_copy =
+        // The target may be an outdated copy of `old`, as from a trial. It then has no data of its
+        // own, and `store copy --move` can fill it again.
+        let is_outdated_copy =
             contents_of(old).await.is_ok_and(|former| former.found.includes(self.found));
-        let has_own_data = self.is_in_use && !is_old_copy;
+        let has_own_data = self.is_in_use && !is_outdated_copy;
         let settings_name_no_store = settings.prepared.is_none() && settings.store().is_none();
 
         // If the target is the prepared store, keys of another installation at `old` do not count.
@@ -125,6 +127,7 @@ impl Switch<'_> {
                 warn_of_gone(&address);
                 None
             }
+            // A store that the settings name may only look empty, as without its volume.
             Former::NoKeys | Former::Unreadable => Some(format!(
                 "This machine has used another store, {address}. If you need nothing of it, {}. {}",
                 how_to_leave(old, settings),
@@ -143,8 +146,9 @@ impl Switch<'_> {
     }
 }
 
-/// Fails if the `prepared` store is not at the target, unless a fresh start has replaced it.
-/// Otherwise warns if the target is new, has replaced that store, or lacks writes.
+/// Compares the target with the store that an earlier `init` has `prepared`. Fails if the target is
+/// empty, or is another store that is no fresh start. Warns if it is new, is such a fresh start, or
+/// lacks writes.
 fn check_against_prepared(
     target: &Target,
     found: &Found,

@@ -9,7 +9,17 @@ from concurrent.futures import ThreadPoolExecutor
 
 import hosts
 import table
-from rig import OPTIONS, STATE, Rig, address, arguments, http_options, listener, rule_for, send
+from rig import (
+    OPTIONS,
+    STATE,
+    Rig,
+    address,
+    arguments,
+    http_options,
+    listener,
+    rule_for,
+    send,
+)
 from stage import Failure, run, until
 
 RETRIES = {"retry_policy": {"retry_on": "5xx", "num_retries": 5}}

@@ -12,11 +12,11 @@
 //! of the request with the key that the upstream would get. A claim offers several, and the server
 //! grants one. The methods here do no I/O: they push commands for Envoy to `out`.
 
-use latchkey_core::config::{Config, Rule};
-use latchkey_core::fingerprint::{Candidate, Secret};
-use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
+mod claim;
+
+use latchkey_core::config::Rule;
+use latchkey_core::operation::{Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::record::{Outcome, Sealed};
 use latchkey_core::wire::{OperationResult, is_refusal_of_form};
 
 use super::client::{IN_PROGRESS, Stored, state_unavailable};
@@ -101,13 +101,13 @@ impl Engine {
             }
             Reply::NotClaimed(verdict) => self.on_claim_refused(id, verdict, now_us, out),
             Reply::Fenced(verdict) => self.end_claim_with_verdict(id, verdict, now_us, out),
-            // A retry budget must be charged first, so resend the same claim through the queue for
-            // retries.
+            // A retry budget must be charged first. With this flag, the same claim is sent again
+            // through the queue for retries.
             Reply::NeedsRetryToken(_) if !execution.needs_retry_token => {
                 execution.needs_retry_token = true;
             }
-            // The server needs the digests by which it recognises a request that follows a
-            // redirect.
+            // The request may follow a stored redirect. To tell, the server needs digests of the
+            // request's method, address and body, which are called deliveries.
             Reply::ClaimAgain(Detour::Deliveries) => execution.add_deliveries(&self.secrets),
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
             // Too many of the rule's webhook events wait for an operator's decision. This request
@@ -256,8 +256,8 @@ impl Engine {
             Stage::Claiming { .. } => {
                 execution.change_claim(detour, rule, &self.config, &self.secrets, out);
             }
-            // Anyone can forge an unauthenticated webhook event. This one may have waited for a
-            // forged one, so it starts again.
+            // Anyone can forge an unauthenticated webhook. So the request that this one has waited
+            // for may be a forgery, whose record says nothing about it. It claims as a new request.
             Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
                 self.restart_claim(id, now_us);
             }
@@ -388,7 +388,7 @@ impl Execution {
         }
 
         // "Running" after a report means that the server has recorded a timeout whose upstream call
-        // is still open. It makes retries wait, so the client may be told to retry.
+        // is still open. The server then lets no retry run, so a retry is safe to invite.
         if *reply == Reply::Reported
             && key_standing.is_some_and(|key| key.standing == Standing::Running)
             && let Some(rule) = rules.get(self.rule)
@@ -399,77 +399,6 @@ impl Execution {
         if !matches!(reply, Reply::NeedsRetryToken(_)) {
             self.needs_retry_token = false;
         }
-    }
-
-    /// Makes the change (`detour`) that the server has asked for in a new request's claim. If that
-    /// is impossible, the client gets an error.
-    fn change_claim(
-        &mut self,
-        detour: Detour,
-        rule: &Rule,
-        config: &Config,
-        secrets: &[Secret],
-        out: &mut Vec<Command>,
-    ) {
-        let Stage::Claiming { request, .. } = &mut self.stage else { return };
-
-        // The changed claim may identify the client by another name. The execution's memory stays
-        // charged to the original name.
-        if self.first_client.is_none() {
-            self.first_client = Some(self.claim.subject.client.clone());
-        }
-
-        let identity = if let Detour::OrderName {
-            index,
-            rule: stored_rule,
-            request: stored_request,
-        } = &detour
-            && config.is_foreign_order(rule, stored_request, stored_rule)
-        {
-            // The order under that previous name is another rule's, such as a payment's if this is
-            // a refund. So claim again without that name.
-            request.digests.drop_previous(*index, &mut self.claim).map(|()| self.identity)
-        } else {
-            request.digests.apply_detour(detour, &mut self.claim, &request.send, secrets)
-        };
-
-        match identity {
-            Some(identity) => self.identity = identity,
-            None => self.answer_with_verdict(Verdict::RuleChanged, rule, out),
-        }
-    }
-
-    /// Whether the `granted` fingerprint and upstream key belong to this request. The checksum of
-    /// the fingerprint's settings is not compared, because older servers do not store it. Under
-    /// `once_per`, the upstream key is not compared either, because the order's record determines
-    /// that key.
-    fn has_candidate(&self, granted: &Candidate) -> bool {
-        let is_on_order = self.claim.subject.order.is_some();
-        self.claim.candidates.iter().any(|own| {
-            own.fingerprint == granted.fingerprint
-                && (own.derived_key == granted.derived_key || is_on_order)
-        })
-    }
-
-    /// Decrypts the stored outcome in the server's `verdict`, if it has one. `None` if decryption
-    /// fails for this request.
-    fn decrypt_verdict(&self, verdict: Verdict, secrets: &[Secret]) -> Option<Verdict<Outcome>> {
-        verdict.open(|sealed| self.decrypt(&sealed, secrets))
-    }
-
-    fn decrypt(&self, sealed: &Sealed, secrets: &[Secret]) -> Option<Outcome> {
-        let Claim { subject, candidates, .. } = &self.claim;
-        let open = |key: &str| sealed.open(secrets, &self.identity, key, candidates);
-
-        let outcome = open(subject.lock_key());
-        if outcome.is_some() || subject.mask.is_none() {
-            return outcome;
-        }
-
-        // Also try to decrypt with the key's masks (keyed digests). If the key is a credential, the
-        // server knows only its mask, so it uses the mask to encrypt an outcome that an operator
-        // enters.
-        secrets.iter().find_map(|secret| open(&secret.mask(subject.key.as_bytes())))
     }
 
     /// Whether the request may wait as a duplicate: it has not been sent, and its client is still
