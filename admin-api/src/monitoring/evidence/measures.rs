@@ -261,12 +261,14 @@ impl<'a> Comparison<'a> {
         self.bad.is_surely_higher(&self.after, &self.before)
     }
 
-    /// Whether bad requests did not come as often already. That looks back at least as long as
-    /// `after` lasts, because a slow bot may have had no request in `before`.
+    /// Whether bad requests did not come as often already: neither just before the onset, nor in a
+    /// time as long as `after`, which a slow bot needs to show itself.
     fn are_bad_requests_new(&self) -> bool {
         let as_long_ago_s = self.onset_s.saturating_sub(self.after.end - self.after.start);
-        let earlier = as_long_ago_s.min(self.before.start)..self.onset_s;
-        self.bad.sum(&earlier) == 0 || self.bad.is_surely_higher(&self.after, &earlier)
+        [self.before.start, as_long_ago_s.min(self.before.start)].into_iter().all(|from_s| {
+            let earlier = from_s..self.onset_s;
+            self.bad.sum(&earlier) == 0 || self.bad.is_surely_higher(&self.after, &earlier)
+        })
     }
 
     fn has_doubled(&self) -> bool {

@@ -350,13 +350,23 @@ fn declines_under_a_fixed_name_stay_urgent_when_a_partial_incident_becomes_total
 }
 
 #[test]
+fn declines_under_a_fixed_name_are_urgent_if_nobody_succeeds_although_customers_try_again() {
+    for declines in [10, 25] {
+        let shop = healthy_until(30).with(30..35, "shop", declines, &[Declined]);
+        assert_eq!(shop.under_a_fixed_name().level(35), Some(Urgent), "{declines}");
+    }
+}
+
+#[test]
 fn a_bot_under_a_fixed_name_pages_nobody_when_customers_stop_for_the_night() {
     // Customers stop in minute 120. Each bot has a first minute, a gap, and a size of its bursts.
     for (bot, first_minute, gap_s, declines) in [
         ("steady", 0, 10, 1),
         ("slow", 0, 240, 1),
         ("new in the evening", 118, 10, 20),
+        ("new and steady", 118, 10, 1),
         ("in bursts", 119, 120, 100),
+        ("in small bursts", 119, 120, 5),
     ] {
         let mut shop = healthy_until(120).under_a_fixed_name();
         let client = shop.0.rules.get_mut("payments").unwrap().clients.get_mut("shop").unwrap();
