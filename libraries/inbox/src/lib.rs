@@ -48,7 +48,7 @@ const NOT_MIGRATED: &str = "the tables of latchkey-inbox lack columns that this 
 enum Purpose {
     /// To run an effect or a step, if the key has no result.
     Run,
-    /// Only to read the result.
+    /// To read the result and raise the fence, without any effect.
     Look,
 }
 

@@ -50,6 +50,9 @@ const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such 
 const DELETES_ORDER: &str = "This deletes the whole order with all its tries. The next request for \
     it runs, with any key. If a payment has failed after its answer, reopen the order instead.";
 
+const FORGETS_LABEL: &str = "The next retry then runs even if another key with this label has \
+    succeeded meanwhile. Delete the key only when its client is about to retry.";
+
 const NO_RETRY_RUNS: &str = "No retry is sent to the service. A retry hears how the request ended, \
     and gets a replay only if you enter a response.";
 
@@ -121,7 +124,11 @@ impl KeyAction {
             (Self::Resolve, _) => key.is_order.then_some(RESOLVES_ORDER),
             (Self::Release, _) if key.is_order => Some(RELEASES_ORDER),
             (Self::Release, _) => key.release_note(),
-            (Self::Delete, _) => key.is_order.then_some(DELETES_ORDER),
+            (Self::Delete, _) if key.is_order => Some(DELETES_ORDER),
+            (Self::Delete, _) => {
+                let checks_label = key.state == KeyState::Retryable && !key.label.is_empty();
+                checks_label.then_some(FORGETS_LABEL)
+            }
         }
     }
 

@@ -18,7 +18,7 @@ use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Release,
     Resolve, Selected, SuppliedResponse,
 };
-use latchkey_api::keys::{KeyState, KeySummary};
+use latchkey_api::keys::{Headline, KeyState, KeySummary};
 use latchkey_api::text::many;
 use latchkey_core::record::REST_US;
 
@@ -62,7 +62,7 @@ pub(super) struct Wanted {
     pub(super) despite: Vec<DoubtKind>,
     /// The digest that `--dry-run` has printed, if only that selection may change.
     pub(super) previewed: Option<String>,
-    /// Whether only a key whose next retry would run anyway may change.
+    /// Whether only a key that has had no effect, and waits for its retry, may change.
     pub(super) if_retryable: bool,
 }
 
@@ -181,10 +181,9 @@ pub(super) fn change_keys(
     if let Some(previewed) = &wanted.previewed {
         dry_run::ensure_previewed(&keys, previewed)?;
     }
-    if wanted.if_retryable && !keys.iter().all(|key| key.state == KeyState::Retryable) {
-        let why = "The key does not wait for a retry. Nothing was changed. If it is stuck, decide \
-                   it first. If it has a result, its request has run, so keep it. See `latchkey \
-                   keys show`.";
+    if wanted.if_retryable && !keys.iter().all(waits_without_effect) {
+        let why = "The key's request has run, or may have. Nothing was changed. Look at the key \
+                   with `latchkey keys show`.";
         return Err(Failure::NotDone(why.to_owned()));
     }
     // A filter that matches one key today is still a selection.
@@ -207,6 +206,12 @@ pub(super) fn change_keys(
     let results = send_in_chunks(&client, wanted, &keys, &reason, change)?;
     report(&results, change.server.json);
     ensure_done(wanted.action, &results)
+}
+
+/// Whether the key's next retry would run, and no attempt counts as having had an effect. Under
+/// `reexecute`, a key with an unknown outcome is retryable too.
+fn waits_without_effect(key: &KeySummary) -> bool {
+    key.state == KeyState::Retryable && key.headline == Some(Headline::NotDone.into())
 }
 
 /// The server deletes no key that has just changed, and its release may have been a moment ago.

@@ -30,7 +30,7 @@ pub struct DeleteArguments {
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
 
-    /// Change nothing unless the key still waits for its retry, as after a release
+    /// Change nothing unless the key is not done and waits for its retry, as after a release
     #[arg(long)]
     pub if_retryable: bool,
 

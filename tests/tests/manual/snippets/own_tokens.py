@@ -87,17 +87,17 @@ class EnvoyAsks(Case):
     def test_without_a_sure_name_nothing_runs_and_nothing_is_replayed(self):
         self.runs_once("key", **as_caller("alice-1"))
         for status, tokens in [
-            (401, ["expired", None]),
+            (401, ["expired", "moved", None]),
             (403, ["forbidden"]),
-            (503, ["limited", "broken", "crashing", "moved", "guest", "fraction", "escaped", "list", "page", "empty"]),
+            (503, ["limited", "broken", "crashing", "guest", "fraction", "escaped", "list", "page", "empty"]),
         ]:
             for token in tokens:
                 response = self.stops("key", **as_caller(token, **{"x-client-id": "1"}))
                 self.assertEqual(response.status, status, token)
 
     def test_other_requests_pass_unasked_and_without_the_name_that_they_have_sent(self):
-        for key, path in [(None, PATH), ("key", "/oauth/token")]:
-            self.runs(key, **as_caller("expired", **{"x-client-id": "1"}) | {"path": path})
+        for key, method, path in [(None, "POST", PATH), ("key", "GET", PATH), ("key", "POST", "/oauth/token")]:
+            self.runs(key, method=method, **as_caller("expired", **{"x-client-id": "1"}) | {"path": path})
             self.assertNotIn("x-client-id", self.service.requests[-1].headers)
 
 
@@ -137,5 +137,26 @@ class RuleCompares(Case):
         self.runs(key, **as_caller("alice-1"))
 
         refused = self.server.command("keys", "delete", key, "--if-retryable", *why)
-        self.assertIn("does not wait for a retry", refused.stderr)
+        self.assertIn("has run, or may have", refused.stderr)
         self.replays(key, **as_caller("alice-1"))
+
+    def test_the_way_on_deletes_no_order_whose_retry_may_have_run(self):
+        rule = guide_rule(**COMPARES, once_per="body:order", open_to_strangers=False, on_ambiguous="reexecute")
+        self.configure({"rules": [rule]}, filters=NO_LOGIN)
+        order, why = {"order": str(uuid.uuid4())}, ["--reason", "not in the log", "--yes"]
+        self.runs("first", order, reply=Reply(500), **as_caller("alice-1"))
+        self.find(order["order"])
+
+        refused = self.server.command("keys", "delete", order["order"], "--if-retryable", *why)
+        self.assertIn("has run, or may have", refused.stderr)
+        self.rejects("outcome-unknown", "second", order, **as_caller("alice-1"))
+
+    def test_the_way_on_warns_that_it_ends_the_check_of_a_label(self):
+        self.configure({"rules": [guide_rule(**COMPARES, label="body:reference")]}, filters=NO_LOGIN)
+        key, why = str(uuid.uuid4()), ["--reason", "not in the log", "--yes"]
+        self.holds(key, {"reference": key}, reply=Reply(500), **as_caller("alice-1"))
+        self.find(key)
+        self.server.command("keys", "release", key, *why)
+
+        deleted = self.server.command("keys", "delete", key, "--if-retryable", *why)
+        self.assertIn("another key with this label", deleted.stderr)
