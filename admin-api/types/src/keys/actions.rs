@@ -50,8 +50,8 @@ const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such 
 const DELETES_ORDER: &str = "This deletes the whole order with all its tries. The next request for \
     it runs, with any key. If a payment has failed after its answer, reopen the order instead.";
 
-const FORGETS_LABEL: &str = "The next retry then runs even if another key with this label has \
-    succeeded meanwhile. Delete the key only when its client is about to retry.";
+const FORGETS_LABEL: &str = "If another key with this label succeeds after you have deleted this \
+    one, the retry still runs. So delete the key only when its client is about to retry.";
 
 const NO_RETRY_RUNS: &str = "No retry is sent to the service. A retry hears how the request ended, \
     and gets a replay only if you enter a response.";

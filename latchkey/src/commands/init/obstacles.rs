@@ -146,9 +146,9 @@ impl Switch<'_> {
     }
 }
 
-/// Compares the target with the store that an earlier `init` has `prepared`. Fails if the target is
-/// empty, or is another store that is no fresh start. Warns if it is new, is such a fresh start, or
-/// lacks writes.
+/// Compares the target with the store that an earlier `init` has `prepared`. If there is one, fails
+/// for a target without a stamp, and for another store that is no fresh start. Otherwise warns if
+/// the target is new, is such a fresh start, or lacks writes.
 fn check_against_prepared(
     target: &Target,
     found: &Found,

@@ -159,4 +159,4 @@ class RuleCompares(Case):
         self.server.command("keys", "release", key, *why)
 
         deleted = self.server.command("keys", "delete", key, "--if-retryable", *why)
-        self.assertIn("another key with this label", deleted.stderr)
+        self.assertIn("If another key with this label", deleted.stderr)
