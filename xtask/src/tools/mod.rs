@@ -56,6 +56,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("control-plane", control_plane),
     ("envoy", envoy),
     ("go", go),
+    ("go-1.26", recent_go),
     ("grafana-sdk", grafana_sdk),
     ("grpc", || node_modules("grpc")),
     ("gunicorn", || python::modules("gunicorn")),
@@ -189,6 +190,12 @@ pub(crate) fn control_plane() -> Outcome<PathBuf> {
 fn go() -> Outcome<PathBuf> {
     let found = suitable("go", "version", |version| is_at_least(version, [1, 19]));
     found.map_or_else(|| conda::program("go", "go/bin/go"), Ok)
+}
+
+/// A Go for go-control-plane, which needs 1.24.
+fn recent_go() -> Outcome<PathBuf> {
+    let found = suitable("go", "version", |version| is_at_least(version, [1, 24]));
+    found.map_or_else(|| conda::program("go-1.26", "go/bin/go"), Ok)
 }
 
 /// The program `java`, with `javac` next to it.

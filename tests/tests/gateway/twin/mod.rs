@@ -76,7 +76,7 @@ fn payments_follow_changes_in_files_with_routes_in_the_listener() -> anyhow::Res
 fn payments_follow_changes_of_go_control_plane() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let program = folder.path().join("ads");
-    let mut go = Command::new(fetched(&["go"])?);
+    let mut go = Command::new(fetched(&["go-1.26"])?);
     go.current_dir(Path::new(TESTS).join("twin/ads")).env("CGO_ENABLED", "0");
     output(go.args(["build", "-buildvcs=false", "-o"]).arg(&program))?;
 
