@@ -170,16 +170,18 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
 
     /// The key from the rule's headers. Several of them may have it, if they agree.
     fn key_from_headers(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
-        let mut keys = Vec::new();
+        let mut found: Option<Key> = None;
         for name in &rule.headers {
             let lines: Vec<_> = self.lines(name).collect();
-            keys.extend(parse(&lines, rule.syntax, rule.length_max)?);
-        }
+            let Some(key) = parse(&lines, rule.syntax, rule.length_max)? else { continue };
 
-        if keys.iter().any(|key| Some(key) != keys.first()) {
-            return Err(KeyError::SeveralLines(keys.len()));
+            if found.is_some_and(|earlier| earlier != key) {
+                let all_lines = rule.headers.iter().flat_map(|name| self.lines(name));
+                return Err(KeyError::SeveralLines(all_lines.count()));
+            }
+            found = Some(key);
         }
-        Ok(keys.pop().map(Found::alone))
+        Ok(found.map(Found::alone))
     }
 
     /// The event's id as its sender displays it, even if the id is invalid or the body is

@@ -1,7 +1,7 @@
 //! Finds a request that asks for protection with a key, which its rule ignores: the request has
 //! another method, or has its key in another header.
 
-use super::{CHANGING, first_header};
+use super::{CHANGING, Reason, first_header};
 use crate::config::Rule;
 use crate::request::headers::ours;
 use crate::wire::TEXT_BYTES_MAX;
@@ -23,10 +23,11 @@ impl IgnoredKey {
     /// The most values for one rule: for each method or none, and for each header or none.
     pub const KINDS_MAX: usize = (CHANGING.len() + 1) * (USUAL_KEY_HEADERS.len() + 1);
 
-    /// For a request with this changing `method`, and with the host and path of `rule`. `None` if
-    /// the request has no key, or if the rule takes no keys from clients' headers.
+    /// For a request with this changing `method`, which has missed `rule` for the `reason` `Method`
+    /// or `NoKey`. `None` if it has no key, or if the rule takes no keys from clients' headers.
     pub(super) fn of<T: AsRef<[u8]>>(
         rule: &Rule,
+        reason: Reason,
         method: &str,
         headers: &[(T, T)],
     ) -> Option<Self> {
@@ -36,26 +37,30 @@ impl IgnoredKey {
         }
 
         let mut needed = Self::default();
-        if !own_headers.iter().any(|name| first_header(headers, name).is_some()) {
-            let sent = usual_key_header(headers)?;
+        // A request with the rule's method has missed it because its own headers have no key.
+        let has_own_key = reason == Reason::Method
+            && own_headers.iter().any(|name| first_header(headers, name).is_some());
+        if !has_own_key {
+            let is_unread = |sent: &&str| own_headers.iter().all(|own| own != sent);
+            let sent = usual_key_header(headers).filter(is_unread)?;
             // The first of the rule's headers is `key.header`.
             let also = own_headers.iter().skip(1).map(String::as_str).chain([sent]);
             needed.also = also.collect::<Vec<_>>().join(" ");
         }
-
-        let own_methods = &rule.matches.methods;
-        if !own_methods.iter().any(|own| own.eq_ignore_ascii_case(method)) {
-            needed.methods = format!("{} {method}", own_methods.join(" "));
+        if reason == Reason::Method {
+            needed.methods = format!("{} {method}", rule.matches.methods.join(" "));
         }
 
         // A server refuses a whole report if one of its texts is too long.
         let fits_report = needed.methods.len().max(needed.also.len()) <= TEXT_BYTES_MAX;
-        (needed != Self::default() && fits_report).then_some(needed)
+        fits_report.then_some(needed)
     }
 }
 
 /// The request's header with a key, if it has one of the usual ones.
 #[must_use]
 pub fn usual_key_header<T: AsRef<[u8]>>(headers: &[(T, T)]) -> Option<&'static str> {
-    USUAL_KEY_HEADERS.into_iter().find(|name| first_header(headers, name).is_some())
+    headers.iter().find_map(|(name, _)| {
+        USUAL_KEY_HEADERS.into_iter().find(|usual| usual.as_bytes() == name.as_ref())
+    })
 }

@@ -75,7 +75,8 @@ pub struct Missed {
     /// False if the request has nothing in common with a rule, not even a key.
     pub resembles_payment: bool,
     /// If the request has a key: the index of the first rule that ignores it, and what it lacks.
-    pub ignored_key: Option<(usize, IgnoredKey)>,
+    /// Boxed, because most misses have none.
+    pub ignored_key: Option<(usize, Box<IgnoredKey>)>,
 }
 
 impl Reason {
@@ -214,12 +215,12 @@ fn find_ignored_key<T: AsRef<[u8]>>(
     reasons: &[(Option<usize>, Reason)],
     method: &str,
     headers: &[(T, T)],
-) -> Option<(usize, IgnoredKey)> {
+) -> Option<(usize, Box<IgnoredKey>)> {
     for &(index, reason) in reasons {
         if let (Some(index), Reason::Method | Reason::NoKey) = (index, reason)
-            && let Some(ignored) = IgnoredKey::of(config.rules.get(index)?, method, headers)
+            && let Some(ignored) = IgnoredKey::of(config.rules.get(index)?, reason, method, headers)
         {
-            return Some((index, ignored));
+            return Some((index, Box::new(ignored)));
         }
     }
     None

@@ -30,7 +30,7 @@ pub(super) struct MissKind {
     /// Whether the request may have been a payment.
     may_pay: bool,
     /// If the request had a key: the settings with which the rule would guard it.
-    ignored_key: Option<IgnoredKey>,
+    ignored_key: Option<Box<IgnoredKey>>,
 }
 
 impl Results {
