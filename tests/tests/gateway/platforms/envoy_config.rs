@@ -17,6 +17,7 @@ const FILTER: &str = r#"{
     "client": { "header": "x-tenant" },
     "execute": { "cluster": "inner", "timeout_ms": 90000 },
     "on_ambiguous": "hold",
+    "on_conflict": { "reject": {} },
     "request_body_max_bytes": 4194304
   }]
 }"#;
