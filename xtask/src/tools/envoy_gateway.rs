@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::folder::{filled, step};
-use super::{conda, is_at_least, suitable};
+use super::recent_go;
 use crate::command::output;
 use crate::{Outcome, fail};
 
@@ -24,8 +24,7 @@ pub(crate) fn envoy_gateway() -> Outcome<PathBuf> {
         "the Go module proxy",
         &format!("{VERSION} {SUM} {TOOLCHAIN}"),
         |folder| {
-            let found = suitable("go", "version", |version| is_at_least(version, [1, 21]));
-            let program = found.map_or_else(|| conda::program("go-1.26", "go/bin/go"), Ok)?;
+            let program = recent_go()?;
             let go = |arguments: &[&str]| {
                 let mut go = Command::new(&program);
                 go.current_dir(folder).args(arguments).env("GOBIN", folder);

@@ -192,7 +192,7 @@ fn go() -> Outcome<PathBuf> {
     found.map_or_else(|| conda::program("go", "go/bin/go"), Ok)
 }
 
-/// A Go for go-control-plane, which needs 1.24.
+/// A Go for Envoy Gateway, and for go-control-plane, which needs 1.24.
 fn recent_go() -> Outcome<PathBuf> {
     let found = suitable("go", "version", |version| is_at_least(version, [1, 24]));
     found.map_or_else(|| conda::program("go-1.26", "go/bin/go"), Ok)

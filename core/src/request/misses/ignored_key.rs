@@ -57,7 +57,7 @@ impl IgnoredKey {
     }
 }
 
-/// The request's header with a key, if it has one of the usual ones.
+/// The first of the usual key headers in the request. A rule needs to read only one of them.
 #[must_use]
 pub fn usual_key_header<T: AsRef<[u8]>>(headers: &[(T, T)]) -> Option<&'static str> {
     headers.iter().find_map(|(name, _)| {

@@ -182,9 +182,9 @@ pub(super) fn change_keys(
         dry_run::ensure_previewed(&keys, previewed)?;
     }
     if wanted.if_retryable && !keys.iter().all(waits_without_effect) {
-        let why = "The key's request has run, or may have. Nothing was changed. If the key has a \
-                   result, keep it. If its outcome is unknown, look the request up in your \
-                   service, and decide the key first.";
+        let why = "The key's request has run, or may have. Nothing was changed. See `latchkey \
+                   keys show`. If the key has a result, keep it. If its outcome is unknown, look \
+                   the request up in your service, and decide the key first.";
         return Err(Failure::NotDone(why.to_owned()));
     }
     // A filter that matches one key today is still a selection.
