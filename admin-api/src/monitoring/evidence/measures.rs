@@ -25,11 +25,11 @@ pub(super) const CALM_SUCCESSES: u64 = 50;
 /// Chance and retries change a rate or a share by less than this factor.
 pub(super) const CHANGE: f64 = 3.0;
 /// A fall of good requests counts from this share on. Smaller ones happen for no reason.
-const FALLEN_SHARE: f64 = 0.25;
+pub(super) const FALLEN_SHARE: f64 = 0.25;
 /// Only the first buckets of a rise are judged, because traffic changes with the time of day.
 const JUDGED_BUCKETS: usize = 30;
 /// All gateways have reported a bucket this long after its start. Until then, it looks like a fall.
-const REPORTED_S: u64 = STEP_S + STEP_S / 2;
+pub(super) const REPORTED_S: u64 = STEP_S + STEP_S / 2;
 
 /// Two shares differ surely from this log-likelihood ratio on. Chance reaches it about once in
 /// 100,000 times, which leaves room for trying each bucket as the onset.

@@ -3,6 +3,7 @@
 //!
 //! A `Series` is a number of requests over time, in buckets of ten seconds.
 
+mod behind_bots;
 mod clients;
 pub(super) mod failing;
 pub(super) mod measures;

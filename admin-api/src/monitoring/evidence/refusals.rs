@@ -5,6 +5,7 @@
 
 use latchkey_state::statistics::{OTHERS, Statistic};
 
+use super::behind_bots::hidden_onset;
 use super::clients::{Client, Setback};
 use super::failing::{ByClient, Failing, describe_kinds};
 use super::measures::{CHANGE, ENOUGH, FAILING_SHARE, Mix, high_share, sharp_rise, takes_place_of};
@@ -90,8 +91,11 @@ impl RuleTraffic {
         let (leader, leaders_answers) =
             by_client.iter().max_by_key(|(_, own)| own.since(since_s))?;
         if leader.is_shared {
-            return takes_place_of(&all, &successes, since_s, now_s)
-                .then_some(Rise { since_s, by_client });
+            if takes_place_of(&all, &successes, since_s, now_s) {
+                return Some(Rise { since_s, by_client });
+            }
+            let since_s = hidden_onset(&all, &successes, since_s, now_s)?;
+            return Some(Rise { since_s, by_client });
         }
 
         let of_others = |time| {

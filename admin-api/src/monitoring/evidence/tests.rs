@@ -76,6 +76,16 @@ impl Shop {
         self
     }
 
+    /// Adds this many `declines` for `shop` every `gap_s` within these `minutes`.
+    fn with_bot(mut self, minutes: Range<u64>, gap_s: u64, declines: u64) -> Self {
+        let client = self.0.rules.get_mut("payments").unwrap().clients.get_mut("shop").unwrap();
+        let series = client.counts.entry(Declined).or_default();
+        for at_s in buckets(minutes).step_by((gap_s / STEP_S) as usize) {
+            series.add(at_s, declines);
+        }
+        self
+    }
+
     fn under_a_fixed_name(mut self) -> Self {
         self.0.rules.get_mut("payments").unwrap().has_fixed_client = true;
         self
@@ -365,15 +375,107 @@ fn a_bot_under_a_fixed_name_pages_nobody_when_customers_stop_for_the_night() {
         ("slow", 0, 240, 1),
         ("new in the evening", 118, 10, 20),
         ("new and steady", 118, 10, 1),
+        ("new in the last minute", 119, 10, 20),
+        ("in frequent bursts", 110, 30, 30),
         ("in bursts", 119, 120, 100),
         ("in small bursts", 119, 120, 5),
     ] {
-        let mut shop = healthy_until(120).under_a_fixed_name();
-        let client = shop.0.rules.get_mut("payments").unwrap().clients.get_mut("shop").unwrap();
-        let series = client.counts.entry(Declined).or_default();
-        for at_s in (START_S + 60 * first_minute..START_S + 60 * 240).step_by(gap_s) {
-            series.add(at_s, declines);
+        let shop = healthy_until(120).with_bot(first_minute..240, gap_s, declines);
+        assert_ne!(shop.under_a_fixed_name().level(240), Some(Urgent), "{bot}");
+    }
+}
+
+#[test]
+fn a_bot_under_a_fixed_name_hides_no_incident_that_follows_it() {
+    // From minute 120 on, all or half of the customers get declines.
+    for (bot, minutes, gap_s, declines) in [
+        ("one burst", 118..119, 60, 300),
+        ("ended a minute before", 115..119, 10, 50),
+        ("ended with the incident", 115..120, 10, 50),
+        ("ended soon after", 115..122, 10, 50),
+        ("goes on", 110..130, 10, 5),
+        ("goes on in bursts", 119..130, 120, 100),
+    ] {
+        for hit in [10, 5] {
+            let shop = healthy_until(120)
+                .with(120..130, "shop", 10 - hit, &[Succeeded])
+                .with(120..130, "shop", hit, &[Declined])
+                .with_bot(minutes.clone(), gap_s, declines);
+            let traffic = shop.under_a_fixed_name().traffic();
+            let failing = traffic.rules["payments"].failing(START_S + 130 * 60).unwrap();
+            let since_minute = (failing.since_s - START_S) / 60;
+            assert_eq!((failing.level, since_minute), (Urgent, 120), "{bot}, {hit} of 10");
         }
-        assert_ne!(shop.level(240), Some(Urgent), "{bot}");
+    }
+}
+
+#[test]
+fn an_incident_behind_a_bot_ends_when_customers_succeed_although_the_bot_goes_on() {
+    let shop = |minute: u64| {
+        healthy_until(120)
+            .with(120..130, "shop", 10, &[Declined])
+            .with(130..minute.min(140), "shop", 10, &[Succeeded])
+            .with_bot(110..minute, 10, 20)
+            .under_a_fixed_name()
+    };
+    assert_eq!(shop(130).level(130), Some(Urgent));
+    assert_eq!(shop(135).level(135), Some(Act));
+    assert_eq!(shop(200).level(200), Some(Act), "in the night after it");
+}
+
+#[test]
+fn a_bot_that_paused_hides_no_incident_of_its_own_average_size() {
+    // The bot's two bursts in the last minute are as many declines as a minute of the incident has.
+    let shop =
+        healthy_until(120).with(120..130, "shop", 10, &[Declined]).with_bot(110..120, 30, 30);
+    assert_eq!(shop.under_a_fixed_name().level(130), Some(Urgent));
+}
+
+#[test]
+fn an_incident_behind_a_bot_ends_for_good_although_traffic_is_lower_after_it() {
+    for minute in [160, 240] {
+        let shop = healthy_until(120)
+            .with(120..150, "shop", 10, &[Declined])
+            .with(150..minute, "shop", 4, &[Succeeded])
+            .with_bot(110..minute, 10, 5);
+        assert_eq!(shop.under_a_fixed_name().level(minute), Some(Act), "minute {minute}");
+    }
+}
+
+#[test]
+fn a_partial_incident_behind_a_bot_stays_urgent_while_traffic_grows() {
+    let shop = healthy_until(120)
+        .with(120..130, "shop", 5, &[Succeeded, Declined])
+        .with(130..150, "shop", 12, &[Succeeded, Declined])
+        .with_bot(118..119, 60, 300);
+    assert_eq!(shop.under_a_fixed_name().level(150), Some(Urgent));
+}
+
+#[test]
+fn a_change_of_a_bot_is_no_incident_unless_it_fits_the_fall_of_successes() {
+    let shop = |before, after| {
+        Shop::default().with(0..120, "shop", before, &[Succeeded]).with(
+            120..130,
+            "shop",
+            after,
+            &[Succeeded],
+        )
+    };
+    for (bot, shop, minute) in [
+        (
+            "grows too little",
+            shop(100, 0).with_bot(110..130, 10, 200).with_bot(120..130, 10, 25),
+            130,
+        ),
+        ("grows too much", shop(10, 5).with_bot(110..130, 10, 20).with_bot(120..130, 10, 100), 130),
+        (
+            "has only just grown",
+            shop(10, 0).with_bot(110..122, 10, 20).with_bot(120..122, 10, 15),
+            122,
+        ),
+        ("began before the fall", shop(10, 5).with_bot(119..130, 10, 20), 130),
+        ("began within a slow shop's last window", shop(4, 0).with_bot(119..130, 10, 12), 130),
+    ] {
+        assert_eq!(shop.under_a_fixed_name().level(minute), Some(Act), "{bot}");
     }
 }
