@@ -261,6 +261,21 @@ async fn commands_find_the_running_up_unless_they_are_given_another_store() -> R
 }
 
 #[tokio::test]
+async fn the_printed_command_makes_its_token_for_up_although_init_has_prepared_a_store()
+-> Result<()> {
+    let (home, latchkey) = (Home::new()?, Tools::find()?.latchkey);
+    std::os::unix::fs::symlink(&latchkey, home.folder.join("latchkey"))?;
+    output(home.command(&latchkey).args(["init", "--store", "sqlite:own.sqlite"]))?;
+    let (up, _) = home.up(&latchkey, &["--data-dir", "for-up"]).await?;
+
+    let log = up.log()?;
+    let printed = log.lines().find_map(|line| line.strip_prefix("Token")).context("no command")?;
+    let me = output(home.command("sh").args(["-c", &format!("{printed} && latchkey me --json")]))?;
+    assert_eq!(serde_json::from_str::<Value>(&me)?["actor"], "me", "{me}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_payment_that_runs_at_ctrl_c_is_replayed_after_the_next_start() -> Result<()> {
     let (home, (service, upstream)) = (Home::new()?, Service::start().await?);
     let (latchkey, flags) = (Tools::find()?.latchkey, ["--upstream", &upstream]);

@@ -138,6 +138,7 @@ class RuleCompares(Case):
 
         refused = self.server.command("keys", "delete", key, "--if-retryable", *why)
         self.assertIn("has run, or may have", refused.stderr)
+        self.assertIn("`latchkey keys show`", refused.stderr)
         self.replays(key, **as_caller("alice-1"))
 
     def test_the_way_on_deletes_no_order_whose_retry_may_have_run(self):
