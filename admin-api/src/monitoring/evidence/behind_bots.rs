@@ -3,7 +3,8 @@
 //! Say that a card tester gets declines from 11:55 on, and the provider declines everybody from
 //! 12:00 on. The rise of declines began at 11:55 and took no successes away, so it looks harmless.
 //! This check therefore starts from the other side. It finds the moments at which good requests
-//! fell, and asks whether the bad ones changed at the same moment. A bot does not notice the night.
+//! fell, and asks whether the bad ones changed at the same moment. A bot's rate does not change
+//! when customers leave for the night.
 //!
 //! A *window* is the time that [`CALM_SUCCESSES`] good requests took before a fall, and at least a
 //! minute.
@@ -32,7 +33,8 @@ pub(super) fn hidden_onset(bad: &Series, good: &Series, rise_s: u64, now_s: u64)
 /// A fall of good requests. Rates are per second.
 struct Fall {
     window_s: u64,
-    /// The last window before the fall. If a bot began within it, it begins with the bot.
+    /// The last window before the fall. If the rise began within that window, the range starts at
+    /// the rise.
     before: Range<u64>,
     /// The judged windows. They begin after the fall's own bucket, which has some of both times.
     after: Range<u64>,
@@ -90,8 +92,8 @@ impl Fall {
         (self.lost_rate / CHANGE..=self.lost_rate * CHANGE).contains(&added_rate)
     }
 
-    /// Whether the `bad` requests before the fall were not those after it. Either they came faster
-    /// than those, or they paused for longer.
+    /// Whether a bot stopped around the fall: `bad` requests were more frequent before it, or had a
+    /// longer pause than any after it.
     fn has_bot_ended(&self, bad: &Series) -> bool {
         // A bot may give up only some time after the fall.
         let late = self.after.end - JUDGED_WINDOWS.start * self.window_s..self.after.end;
@@ -105,18 +107,31 @@ impl Fall {
         was_faster || has_paused
     }
 
-    /// Whether customers have succeeded again, for as long as the fall was judged. This compares
-    /// shares without the bot's part, because traffic changes with the time of day.
+    /// Whether `good` requests have risen again and the incident has ended, in any stretch as long
+    /// as `after`.
     fn is_over(&self, bad: &Series, good: &Series) -> bool {
-        let bot_rate = (bad.rate(&self.after) - self.lost_rate).clamp(0.0, bad.rate(&self.before));
-        let lost_share = self.lost_rate / self.usual_rate;
-
         let since = self.after.start..good.end_before(u64::MAX);
         stretches(&since, self.after.end - self.after.start).any(|time| {
-            let refused_rate = (bad.rate(&time) - bot_rate).max(0.0);
-            let refused_share = refused_rate / (refused_rate + good.rate(&time));
-            good.sum(&time) >= ENOUGH && refused_share < lost_share / CHANGE
+            let have_risen = good.sum(&time) >= ENOUGH && good.is_surely_higher(&time, &self.after);
+            have_risen
+                && (self.are_back(bad, good, &time) || self.are_few_refused(bad, good, &time))
         })
+    }
+
+    /// Whether `good` requests are near their usual rate in this `time`. If `bad` ones have risen
+    /// too, only the traffic has grown.
+    fn are_back(&self, bad: &Series, good: &Series, time: &Range<u64>) -> bool {
+        good.rate(time) >= self.usual_rate - self.lost_rate / CHANGE
+            && !bad.is_surely_higher(time, &self.after)
+    }
+
+    /// Whether customers get a far smaller share of `bad` answers in this `time` than after the
+    /// fall. This shows the end if traffic is now lower than usual.
+    fn are_few_refused(&self, bad: &Series, good: &Series, time: &Range<u64>) -> bool {
+        let bot_rate = (bad.rate(&self.after) - self.lost_rate).clamp(0.0, bad.rate(&self.before));
+        let refused_rate = (bad.rate(time) - bot_rate).max(0.0);
+        let refused_share = refused_rate / (refused_rate + good.rate(time));
+        refused_share < self.lost_rate / self.usual_rate / CHANGE
     }
 }
 

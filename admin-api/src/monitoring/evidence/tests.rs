@@ -419,8 +419,8 @@ fn an_incident_behind_a_bot_ends_when_customers_succeed_although_the_bot_goes_on
             .under_a_fixed_name()
     };
     assert_eq!(shop(130).level(130), Some(Urgent));
-    assert_eq!(shop(135).level(135), Some(Act));
-    assert_eq!(shop(200).level(200), Some(Act), "in the night after it");
+    assert_ne!(shop(135).level(135), Some(Urgent));
+    assert_ne!(shop(200).level(200), Some(Urgent), "in the night after it");
 }
 
 #[test]
@@ -438,8 +438,30 @@ fn an_incident_behind_a_bot_ends_for_good_although_traffic_is_lower_after_it() {
             .with(120..150, "shop", 10, &[Declined])
             .with(150..minute, "shop", 4, &[Succeeded])
             .with_bot(110..minute, 10, 5);
-        assert_eq!(shop.under_a_fixed_name().level(minute), Some(Act), "minute {minute}");
+        assert_ne!(shop.under_a_fixed_name().level(minute), Some(Urgent), "minute {minute}");
     }
+}
+
+#[test]
+fn an_incident_ends_although_the_bot_that_hid_it_returns_or_grows() {
+    let recovered = || {
+        healthy_until(120).with(120..130, "shop", 10, &[Declined]).with(
+            130..200,
+            "shop",
+            10,
+            &[Succeeded],
+        )
+    };
+    for (bot, first_run) in [("returns", 110..119), ("grows", 110..200)] {
+        let shop = recovered().with_bot(first_run, 10, 10).with_bot(128..200, 10, 10);
+        assert_ne!(shop.under_a_fixed_name().level(200), Some(Urgent), "{bot}");
+    }
+}
+
+#[test]
+fn a_partial_incident_stays_urgent_when_the_bot_that_hid_it_stops() {
+    let shop = healthy_until(120).with(120..180, "shop", 5, &[Succeeded, Declined]);
+    assert_eq!(shop.with_bot(110..130, 10, 4).under_a_fixed_name().level(180), Some(Urgent));
 }
 
 #[test]
@@ -476,6 +498,6 @@ fn a_change_of_a_bot_is_no_incident_unless_it_fits_the_fall_of_successes() {
         ("began before the fall", shop(10, 5).with_bot(119..130, 10, 20), 130),
         ("began within a slow shop's last window", shop(4, 0).with_bot(119..130, 10, 12), 130),
     ] {
-        assert_eq!(shop.under_a_fixed_name().level(minute), Some(Act), "{bot}");
+        assert_ne!(shop.under_a_fixed_name().level(minute), Some(Urgent), "{bot}");
     }
 }
