@@ -776,6 +776,11 @@ lints! {
         "The change turns `normalize_path` or `merge_slashes` on or off. A client that sends \
          `/v1//payments` then reaches other routes, or has another fingerprint."
         => "Search your access log for such paths. If clients send them, keep the old settings.";
+    ClientScriptChanged = ("client-script-changed", Note):
+        "Keys are stored under the client's name. If the new script gives a caller another name, \
+         that caller's retries run again."
+        => "Keep the old name in its header, and write the new name into another one. Then follow \
+            [Change a rule](changes.md).";
     ChangeNotJudged = ("change-not-judged", Warning):
         "The check cannot tell whether this change keeps the stored keys."
         => "Pass Envoy's whole configuration on both sides, or check the change yourself with \

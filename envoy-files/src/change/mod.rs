@@ -12,11 +12,12 @@ mod remedy;
 mod report;
 mod requests;
 mod rule;
+mod scripts;
 mod sessions;
 mod settings;
 mod version;
 
-use crate::finding::Findings;
+use crate::finding::{Finding, Findings};
 use crate::input::{Document, InputError};
 use crate::lint::{Lint, Severity};
 use crate::read::Gateway;
@@ -50,7 +51,7 @@ pub(crate) fn check(
 }
 
 /// [`check`] for an `old` whose kind is known. Sets `found.keeps_keys` if the comparison adds no
-/// error and no warning.
+/// error and no warning, and no script that names clients has changed.
 pub(crate) fn compare(
     filter: Option<&Document>,
     envoy: Option<&Source>,
@@ -114,7 +115,10 @@ pub(crate) fn compare(
 }
 
 fn risks(findings: &Findings) -> usize {
-    findings.count(Severity::Error) + findings.count(Severity::Warning)
+    let is_risk = |finding: &&Finding| {
+        finding.severity() != Severity::Note || finding.lint == Lint::ClientScriptChanged
+    };
+    findings.all().iter().filter(is_risk).count()
 }
 
 /// Whether Envoy may have a filter that the document does not show, because it comes from
@@ -132,6 +136,7 @@ fn report_missing_filter(gateway: &Gateway<'_>, found: &mut Findings) {
 /// Compares one old filter with one that gets its requests.
 fn compare_versions(report: &mut Report<'_>) {
     settings::check(report);
+    scripts::check(report);
     rule::servers_first(report);
 
     let Moves { of_rules, newly_guarded } = requests::moves(report);

@@ -3,7 +3,7 @@
 use latchkey_envoy_files::{Findings, Network, check_against, human};
 use serde_json::{Value, json};
 
-use crate::bootstrap::{Bootstrap, cors, document, ids};
+use crate::bootstrap::{Bootstrap, cors, document, filter, ids};
 
 const FORGOTTEN: &str = "keys-forgotten";
 const REFUSED: &str = "keys-refused";
@@ -13,8 +13,9 @@ const UNDECIDED: &str = "change-not-judged";
 const TERMS: &str = "keys-keep-old-terms";
 const ENFORCED: &str = "enforced-now";
 const RESPELLED: &str = "paths-respelled";
-pub(crate) const LINTS: [&str; 8] =
-    [RESPELLED, FORGOTTEN, REFUSED, UNGUARDED, REMOVED, UNDECIDED, TERMS, ENFORCED];
+const SCRIPT: &str = "client-script-changed";
+pub(crate) const LINTS: [&str; 9] =
+    [RESPELLED, SCRIPT, FORGOTTEN, REFUSED, UNGUARDED, REMOVED, UNDECIDED, TERMS, ENFORCED];
 
 /// A configuration from the fields of its rules, which `|` separates. Top-level fields move up.
 pub(crate) fn config(rules: &str) -> Value {
@@ -312,6 +313,32 @@ fn a_change_of_how_envoy_spells_paths_is_reported() {
     });
     assert_eq!(changes(&normalising, &plain), [RESPELLED]);
     assert_eq!(changes(&plain, &normalising), [RESPELLED]);
+}
+
+#[test]
+fn a_change_of_a_script_is_reported_only_if_it_names_the_clients_of_an_enforcing_rule() {
+    for (header, mode, is_reported) in [
+        ("x-client-id", "enforce", true),
+        ("x-client-id", "observe", false),
+        ("x-other", "enforce", false),
+    ] {
+        let [old, new] = ["id", "login"].map(|field| {
+            let mut lua = filter("ask", "lua.v3.Lua");
+            let code = format!(
+                "function envoy_on_request(r) r:headers():replace('{header}', ask('{field}')) end"
+            );
+            lua["typed_config"]["default_source_code"] = json!({ "inline_string": code });
+
+            let mut envoy = Bootstrap::new();
+            envoy.rule(|rule| rule["client"] = json!({ "header": "x-client-id" }));
+            envoy.rule(|rule| rule["mode"] = json!(mode));
+            envoy.filters(0).insert(0, lua);
+            envoy.0
+        });
+        assert_eq!(changes(&old, &new).contains(&SCRIPT), is_reported, "{header}, {mode}");
+        assert_eq!(human(&compare(&old, &new)).contains("Stored keys are kept"), !is_reported);
+        assert!(changes(&old, &old).is_empty());
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use crate::node::Node;
+use crate::read::Filter;
 
 /// Lua code that loads other code.
 const LUA_LOADERS: [&str; 4] = ["require", "dofile", "load(", "loadstring"];
@@ -103,6 +104,14 @@ pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
     } else {
         regex.is_none_or(|compiled| compiled.is_match(header))
     }
+}
+
+/// The scripts of the Lua filters among `filters` that have the header's name, as far as the file
+/// has their code.
+pub(crate) fn scripts_that_name<'a>(filters: &[Filter<'a>], header: &str) -> Vec<&'a str> {
+    let configs = filters.iter().filter(|filter| filter.kind == "Lua").filter_map(Filter::config);
+    let all = configs.filter_map(|config| scripts(&config, None)).flatten();
+    all.filter(|code| names(code, header)).collect()
 }
 
 /// The code of a Lua filter. `None` if some of it is not in the file.

@@ -61,7 +61,9 @@ class EnvoyAsks(Case):
         file += cluster.replace("payouts", "logins").replace("8080", str(logins.server_port))
         client = fields(inline("docs/identify.md", '"client": { "header": "x-client-id" }'))
         rule = guide_rule(**client, key={"required": False, "also": ["x-idempotency-key"]})
-        self.gateway = self.add_filter_to(file.replace("prefix: /v1/", "prefix: /"), rule, state={"timeout_ms": 2500})
+        self.file, self.rule = file.replace("prefix: /v1/", "prefix: /"), rule
+        self.settings = {"namespace": uuid.uuid4().hex[:12], "state": {"timeout_ms": 2500}}
+        self.gateway = self.add_filter_to(self.file, rule, **self.settings)
 
     def test_the_file_passes_a_strict_check(self):
         self.gateway.run(LATCHKEY, "check", "rules.json", "--envoy", "envoy.yaml", "--strict")
@@ -73,6 +75,28 @@ class EnvoyAsks(Case):
         self.replays(None, **as_caller("alice-2", **{"x-idempotency-key": "key"}))
         for other in ("bob", "ann-lee", "ann-roe"):
             self.runs_once("key", **as_caller(other, **{"x-client-id": "1"}))
+
+    def test_the_check_notes_an_edit_that_renames_callers(self):
+        old = (self.gateway.folder / "envoy.yaml").read_text()
+        self.gateway.write("OLD.yaml", old)
+        check = inline("docs/identify.md", "latchkey check --envoy envoy.yaml --against OLD.yaml").split()[1:]
+        self.assertIn("Stored keys are kept", self.gateway.run(LATCHKEY, *check).stdout)
+
+        self.gateway.write("envoy.yaml", old.replace('"/me", "id"', '"/me", "name"'))
+        report = self.gateway.run(LATCHKEY, *check).stdout
+        self.assertIn("note[client-script-changed]", report)
+        self.assertNotIn("Stored keys are kept", report)
+
+    def test_callers_keep_their_keys_if_their_new_name_is_in_a_second_header(self):
+        self.runs_once("key", **as_caller("alice-1"))
+
+        old_name = 'request:headers():replace("x-client-id", name)'
+        file = self.file.replace(old_name, f'{old_name} request:headers():replace("x-account", "account-" .. name)')
+        rule = self.rule | {"client": {"header": "x-account"}, "previous": [{"client": self.rule["client"]}]}
+        self.add_filter_to(file, rule, **self.settings)
+
+        self.replays("key", **as_caller("alice-2"))
+        self.runs_once("key", **as_caller("bob", **{"x-account": "account-1"}))
 
     def test_a_stuck_key_names_its_caller_and_runs_with_a_renewed_token_after_its_release(self):
         key = str(uuid.uuid4())
