@@ -99,9 +99,12 @@ fn a_key_is_shown_by_any_of_its_names() {
 #[test]
 fn a_previews_command_changes_nothing_once_its_filters_select_another_key() {
     let world = World::start();
-    world.hold("first");
-    let slow = world.claim("slow");
-    world.hold("last");
+    // The server estimates the store's clock, so claims within a millisecond can get their times in any order.
+    let mut tickets = ["a", "b", "c"].map(|key| world.claim(key));
+    tickets.sort_by_key(|ticket| ticket.fence);
+    let [first, slow, last] = tickets;
+    world.end_unknown(&first, 500);
+    world.end_unknown(&last, 500);
 
     let preview = || world.run(&["keys", "release", "--status", "500", "--dry-run"]).ok().err;
     let run_printed = |preview: &str| {
@@ -285,6 +288,18 @@ fn stuck_keys_are_released_by_filter() {
 }
 
 #[test]
+fn a_resolve_warns_about_a_body_without_a_content_type() {
+    let world = World::start();
+    world.hold("order-17");
+    let body = world.home.path("body.json");
+    std::fs::write(&body, "{}").unwrap();
+    let resolve =
+        ["keys", "resolve", "order-17", "--status", "201", "--body-file", body.to_str().unwrap()];
+    let resolved = world.run(&[&resolve[..], &WHY].concat()).ok();
+    assert!(resolved.err.contains("no content type"), "{resolved:?}");
+}
+
+#[test]
 fn an_operator_resolves_and_deletes_a_key() {
     let world = World::start();
     world.hold("order-17");
@@ -296,6 +311,7 @@ fn an_operator_resolves_and_deletes_a_key() {
     resolve.extend(["--header", "Content-Type: application/json"]);
     resolve.extend(WHY);
     let resolved = world.run(&resolve).ok();
+    assert!(!resolved.err.contains("no content type"), "{resolved:?}");
     assert!(resolved.out.starts_with("resolved: "), "{resolved:?}");
     assert!(resolved.err.contains("status 201 with your body of 10 bytes"), "{resolved:?}");
     let shown = world.json(&["keys", "show", &identity]);

@@ -14,6 +14,9 @@ use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::response::{header_line, read_body_file};
 
+const NO_CONTENT_TYPE: &str = "Warning: The response has no content type, so clients may not read \
+    its body. For JSON, add --header 'content-type: application/json'.\n";
+
 /// The arguments of `keys resolve`.
 #[derive(Args, Debug)]
 pub struct ResolveArguments {
@@ -55,7 +58,11 @@ pub(super) fn run(arguments: &ResolveArguments) -> Result<(), Failure> {
 
     let result = match &response {
         Some(response) => {
-            format!("\nResult: status {status} with your body of {} bytes.\n", response.body.len())
+            let bytes = response.body.len();
+            let has_type =
+                response.headers.iter().any(|line| line.name.eq_ignore_ascii_case("content-type"));
+            let warning = if has_type || bytes == 0 { "" } else { NO_CONTENT_TYPE };
+            format!("\nResult: status {status} with your body of {bytes} bytes.\n{warning}")
         }
         None => format!("\nResult: status {status} without a response. Retries get 409.\n"),
     };
