@@ -492,8 +492,9 @@ lints! {
     ClientsMayCollide = ("clients-may-collide", Note):
         "Two clients with the same name may get each other's responses, or 503. A new realm or \
          namespace does not separate them while the rule also has its previous one. And if two \
-         lists of API keys differ for one name, that name may be two clients."
-        => "Remove `previous` or `previous_namespace` once [the old keys have \
+         lists of API keys differ for one name, that name may be two clients. After a change of \
+         `client`, one client's new name may be another's old name."
+        => "If you change `client`, give the new one a `realm`. Remove `previous` or `previous_namespace` once [the old keys have \
             expired](changes.md). In lists of API keys, give each client a name of its own. A new \
             name hides the client's stored keys, so wait until it retries nothing.";
     ClientMayBeGateway = ("client-may-be-gateway", Warning):
@@ -779,8 +780,8 @@ lints! {
     ClientScriptChanged = ("client-script-changed", Note):
         "Keys are stored under the client's name. If the new script gives a caller another name, \
          that caller's retries run again."
-        => "Keep the old name in its header, and write the new name into another one. Then follow \
-            [Change a rule](changes.md).";
+        => "Keep the old script, and [rename callers](identify.md#rename-callers) with a second \
+            one.";
     ChangeNotJudged = ("change-not-judged", Warning):
         "The check cannot tell whether this change keeps the stored keys."
         => "Pass Envoy's whole configuration on both sides, or check the change yourself with \

@@ -4,6 +4,7 @@
 //! A `Version` is one Latchkey filter's configuration, old or new. `filter` is a file with the new
 //! configuration, which replaces those that are embedded in Envoy's new file, `envoy`.
 
+mod clients;
 mod naming;
 mod orders;
 mod parts;
@@ -12,7 +13,6 @@ mod remedy;
 mod report;
 mod requests;
 mod rule;
-mod scripts;
 mod sessions;
 mod settings;
 mod version;
@@ -136,7 +136,7 @@ fn report_missing_filter(gateway: &Gateway<'_>, found: &mut Findings) {
 /// Compares one old filter with one that gets its requests.
 fn compare_versions(report: &mut Report<'_>) {
     settings::check(report);
-    scripts::check(report);
+    clients::check_scripts(report);
     rule::servers_first(report);
 
     let Moves { of_rules, newly_guarded } = requests::moves(report);

@@ -9,7 +9,7 @@ use latchkey_core::record::OnAmbiguous;
 use super::naming::Loss;
 use super::report::retention;
 use super::requests::Move;
-use super::{Lint, Report, naming, orders, protections, sessions};
+use super::{Lint, Report, clients, naming, orders, protections, sessions};
 use crate::read::Handling;
 
 /// Appended to the advice if the new rule has a fingerprint that the old rule does not know.
@@ -139,6 +139,7 @@ impl RuleChange<'_, '_> {
             (RuleMode::Enforce, RuleMode::Enforce) => {
                 self.compare_namings(new, to);
                 self.compare_terms(new, to);
+                clients::check_source(self.old, to, self.report);
             }
         }
     }

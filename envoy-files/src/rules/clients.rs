@@ -121,15 +121,16 @@ pub(super) fn check_shared_names(
     }
 }
 
-/// Whether the two rules read the names of one realm from different parts of a request.
+/// Whether any two clients of these rules [`may_share_names`].
 fn mixes_sources(rule: &Rule, other: &Rule) -> bool {
-    let is_from_request = |client: &&ClientRule| !matches!(client.name, ClientName::Fixed(_));
-    for theirs in other.clients().filter(is_from_request) {
-        for own in rule.clients().filter(is_from_request) {
-            if own.realm == theirs.realm && own.name != theirs.name {
-                return true;
-            }
-        }
-    }
-    false
+    rule.clients().any(|own| other.clients().any(|theirs| may_share_names(own, theirs)))
+}
+
+/// Whether both read the names of one realm from different parts of a request.
+pub(crate) fn may_share_names(own: &ClientRule, theirs: &ClientRule) -> bool {
+    let is_from_request = |client: &ClientRule| !matches!(client.name, ClientName::Fixed(_));
+    is_from_request(own)
+        && is_from_request(theirs)
+        && own.realm == theirs.realm
+        && own.name != theirs.name
 }

@@ -28,6 +28,7 @@ use serde_json::Value;
 
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
+pub(crate) use clients::may_share_names;
 pub(crate) use covering::covers;
 pub(crate) use logins::{OWN_LOGINS, leaves_logins_to_service};
 pub(crate) use orders::has_shared_client;

@@ -316,6 +316,17 @@ fn a_change_of_how_envoy_spells_paths_is_reported() {
 }
 
 #[test]
+fn a_new_source_of_names_needs_a_realm_to_keep_clients_apart() {
+    for (client, is_reported) in
+        [("header: x-b", true), ("header: x-b, realm: b", false), ("header: x-a", false)]
+    {
+        let new = fixed(&config(""), config(&format!("client: {{ {client} }}")));
+        let found = ids(&compare(&config(""), &new));
+        assert_eq!(found.contains(&"clients-may-collide"), is_reported, "{client}");
+    }
+}
+
+#[test]
 fn a_change_of_a_script_is_reported_only_if_it_names_the_clients_of_an_enforcing_rule() {
     for (header, mode, is_reported) in [
         ("x-client-id", "enforce", true),

@@ -17,8 +17,8 @@ PATH = "/v1/payouts"
 # What `/me` answers for each token.
 CALLERS = {
     "alice-1": Reply(200, {"team": {"id": 9}, "motto": 'a "{" is no "id": 8', "id": 1}),
-    "alice-2": Reply(200, b'{\n  "id" : 1,\n  "name": "Alice"\n}'),
-    "bob": Reply(200, {"teams": [{"id": 1}], "id": 2}),
+    "alice-2": Reply(200, b'{\n  "id" : 1,\n  "name": "Alice",\n  "account": 2\n}'),
+    "bob": Reply(200, {"teams": [{"id": 1}], "id": 2, "account": 1}),
     "ann-lee": Reply(200, {"id": "Ann, Lee"}),
     "ann-roe": Reply(200, {"id": "Ann, Roe"}),
     "expired": Reply(401, {"id": 1}),
@@ -55,8 +55,8 @@ class EnvoyAsks(Case):
 
         # The page's filter takes the place of the API keys. It asks a cluster of its own, so that each call of
         # the service is a payout.
-        lua = indent(ASKS.replace('"payouts"', '"logins"'), " " * 10)
-        file = re.sub(r" +http_filters:\n.*?hide_credentials: true }\n", lambda _: lua, API, flags=re.DOTALL)
+        self.lua = indent(ASKS.replace('"payouts"', '"logins"'), " " * 10)
+        file = re.sub(r" +http_filters:\n.*?hide_credentials: true }\n", lambda _: self.lua, API, flags=re.DOTALL)
         cluster = API.partition("  clusters:\n")[2]
         file += cluster.replace("payouts", "logins").replace("8080", str(logins.server_port))
         client = fields(inline("docs/identify.md", '"client": { "header": "x-client-id" }'))
@@ -87,16 +87,19 @@ class EnvoyAsks(Case):
         self.assertIn("note[client-script-changed]", report)
         self.assertNotIn("Stored keys are kept", report)
 
-    def test_callers_keep_their_keys_if_their_new_name_is_in_a_second_header(self):
-        self.runs_once("key", **as_caller("alice-1"))
+    def test_renamed_callers_keep_their_keys_and_get_nobody_elses(self):
+        self.runs_once("key", **as_caller("bob"))
 
-        old_name = 'request:headers():replace("x-client-id", name)'
-        file = self.file.replace(old_name, f'{old_name} request:headers():replace("x-account", "account-" .. name)')
-        rule = self.rule | {"client": {"header": "x-account"}, "previous": [{"client": self.rule["client"]}]}
-        self.add_filter_to(file, rule, **self.settings)
+        copy = self.lua.partition("\n")[2].replace("x-client-id", "x-account").replace('"/me", "id"', '"/me", "account"')
+        renamed = fields(snippet("docs/identify.md", "Rename callers", "json"))
+        self.add_filter_to(self.file.replace(self.lua, self.lua + copy), self.rule | renamed, **self.settings)
 
-        self.replays("key", **as_caller("alice-2"))
-        self.runs_once("key", **as_caller("bob", **{"x-account": "account-1"}))
+        self.replays("key", **as_caller("bob"))
+        # Alice's account is Bob's id.
+        self.runs_once("key", **as_caller("alice-2"))
+        # The script skips this spelling of the path, but the rule does not.
+        forged = as_caller(None, **{"x-account": "2", "x-client-id": "1"}) | {"path": f"/{PATH}"}
+        self.rejects("client-unknown", "key", **forged)
 
     def test_a_stuck_key_names_its_caller_and_runs_with_a_renewed_token_after_its_release(self):
         key = str(uuid.uuid4())
