@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use latchkey_core::config::{ClientName, Rule, RuleMode};
+use latchkey_core::config::{ClientName, ClientRule, Rule, RuleMode};
 
 use super::{Lint, Report};
 use crate::checks::scripts_that_name;
@@ -12,12 +12,16 @@ use crate::rules::may_share_names;
 /// Reports a new source of names in the same realm. If Bob's old name is `2`, and Alice's new name
 /// is `2` too, then Alice finds Bob's keys. `to` is the index of the new rule.
 pub(super) fn check_source(old: &Rule, to: usize, report: &mut Report<'_>) {
-    if !may_share_names(&old.client, &report.new.config.rules[to].client) {
+    // A source in `previous` counts too, because the gateway looks for keys under its names.
+    let is_known = |new: &ClientRule| old.clients().any(|known| known == new);
+    let may_collide = |new: &ClientRule| old.clients().any(|known| may_share_names(known, new));
+    if !report.new.config.rules[to].clients().any(|new| !is_known(new) && may_collide(new)) {
         return;
     }
+
     let what = "a client gets another's responses if its new name is the other's old name";
     let instead = "no change if a name means the same client before and after. Otherwise give the \
-                   new `client` a `realm`, the same one in each rule with these clients";
+                   new `client` a `realm` such as `v2`, the same one in each rule with these clients";
     report.add(Lint::ClientsMayCollide, &format!("rules[{to}].client"), what, instead);
 }
 

@@ -323,6 +323,12 @@ fn a_new_source_of_names_needs_a_realm_to_keep_clients_apart() {
         let new = fixed(&config(""), config(&format!("client: {{ {client} }}")));
         let found = ids(&compare(&config(""), &new));
         assert_eq!(found.contains(&"clients-may-collide"), is_reported, "{client}");
+
+        // The first step of a rollout without errors only reads the new names.
+        let first_step =
+            config(&format!("previous: [{{ client: {{ {client} }}, key: {{ scope: url }} }}]"));
+        let found = ids(&compare(&config(""), &first_step));
+        assert_eq!(found.contains(&"clients-may-collide"), is_reported, "{client} in `previous`");
     }
 }
 

@@ -21,6 +21,8 @@ const REMOVED: &str = "previous-removed";
 /// Without the findings that a rule with `once_per` has anyway, or gets for its longer retention.
 fn changes(old: &Value, new: &Value) -> Vec<&'static str> {
     let mut found = ids(&compare(old, new));
+    // `changes.rs` tests this note, which says nothing about orders.
+    found.retain(|it| *it != "clients-may-collide");
     found.retain(|it| !["bare-word", "orders-need-storage", "keys-keep-old-terms"].contains(it));
     found
 }

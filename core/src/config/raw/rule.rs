@@ -155,7 +155,7 @@ pub(in crate::config) struct Rule {
     /// Put the latest change first. A rule can have 7 entries, or 3 together with `previous_namespace` or `orders`.
     ///
     /// ```json
-    /// "client": { "header": "x-tenant" },
+    /// "client": { "header": "x-tenant", "realm": "v2" },
     /// "previous": [{ "client": { "header": "x-client-id" } }]
     /// ```
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -405,7 +405,8 @@ pub(in crate::config) struct Client {
     /// `partners`, the client `acme` becomes `partners:acme`. Rules without a realm reject names that start
     /// with `partners:`. A realm cannot contain `:`.
     ///
-    /// A new realm hides the keys that were stored before it, so leave your existing rule without one.
+    /// A new realm hides the keys that were stored before it, unless `previous` has the old `client`. Choose a
+    /// realm with which no existing name begins.
     ///
     /// ```json
     /// "client": { "jwt_claim": "sub", "realm": "partners" }
