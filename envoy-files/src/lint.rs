@@ -492,9 +492,8 @@ lints! {
     ClientsMayCollide = ("clients-may-collide", Note):
         "Two clients with the same name may get each other's responses, or 503. A new realm or \
          namespace does not separate them while the rule also has its previous one. And if two \
-         lists of API keys differ for one name, that name may be two clients. After a change of \
-         `client`, one client's new name may be another's old name."
-        => "If you change `client`, give the new one a `realm`. Remove `previous` or `previous_namespace` once [the old keys have \
+         lists of API keys differ for one name, that name may be two clients."
+        => "Remove `previous` or `previous_namespace` once [the old keys have \
             expired](changes.md). In lists of API keys, give each client a name of its own. A new \
             name hides the client's stored keys, so wait until it retries nothing.";
     ClientMayBeGateway = ("client-may-be-gateway", Warning):
@@ -777,6 +776,11 @@ lints! {
         "The change turns `normalize_path` or `merge_slashes` on or off. A client that sends \
          `/v1//payments` then reaches other routes, or has another fingerprint."
         => "Search your access log for such paths. If clients send them, keep the old settings.";
+    ClientSourceChanged = ("client-source-changed", Note):
+        "After a change of `client`, one client's new name may be another's old name. It then finds \
+         that client's keys and orders."
+        => "Give the new `client` an unused `realm`, unless a name means the same client before and \
+            after. See [Change a rule](changes.md#keep-the-old-keys).";
     ClientScriptChanged = ("client-script-changed", Note):
         "Keys are stored under the client's name. If the new script gives a caller another name, \
          that caller's retries run again."

@@ -13,7 +13,9 @@ use crate::rules::may_share_names;
 /// is `2` too, then Alice finds Bob's keys. `to` is the index of the new rule.
 pub(super) fn check_source(old: &Rule, to: usize, report: &mut Report<'_>) {
     // A source in `previous` counts too, because the gateway looks for keys under its names.
-    let is_known = |new: &ClientRule| old.clients().any(|known| known == new);
+    let is_known = |new: &ClientRule| {
+        old.clients().any(|known| known.name == new.name && known.realm == new.realm)
+    };
     let may_collide = |new: &ClientRule| old.clients().any(|known| may_share_names(known, new));
     if !report.new.config.rules[to].clients().any(|new| !is_known(new) && may_collide(new)) {
         return;
@@ -21,8 +23,9 @@ pub(super) fn check_source(old: &Rule, to: usize, report: &mut Report<'_>) {
 
     let what = "a client gets another's responses if its new name is the other's old name";
     let instead = "no change if a name means the same client before and after. Otherwise give the \
-                   new `client` a `realm` such as `v2`, the same one in each rule with these clients";
-    report.add(Lint::ClientsMayCollide, &format!("rules[{to}].client"), what, instead);
+                   new `client` an unused `realm`, such as `v2`, the same one in each rule with \
+                   these clients";
+    report.add(Lint::ClientSourceChanged, &format!("rules[{to}].client"), what, instead);
 }
 
 /// Reports a change of a Lua script that names the clients.

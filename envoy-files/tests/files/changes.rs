@@ -13,6 +13,8 @@ const UNDECIDED: &str = "change-not-judged";
 const TERMS: &str = "keys-keep-old-terms";
 const ENFORCED: &str = "enforced-now";
 const RESPELLED: &str = "paths-respelled";
+/// Not among [`LINTS`], because it comes with each change of `client`.
+pub(crate) const NEW_SOURCE: &str = "client-source-changed";
 const SCRIPT: &str = "client-script-changed";
 pub(crate) const LINTS: [&str; 9] =
     [RESPELLED, SCRIPT, FORGOTTEN, REFUSED, UNGUARDED, REMOVED, UNDECIDED, TERMS, ENFORCED];
@@ -322,14 +324,22 @@ fn a_new_source_of_names_needs_a_realm_to_keep_clients_apart() {
     {
         let new = fixed(&config(""), config(&format!("client: {{ {client} }}")));
         let found = ids(&compare(&config(""), &new));
-        assert_eq!(found.contains(&"clients-may-collide"), is_reported, "{client}");
+        assert_eq!(found.contains(&NEW_SOURCE), is_reported, "{client}");
 
         // The first step of a rollout without errors only reads the new names.
         let first_step =
             config(&format!("previous: [{{ client: {{ {client} }}, key: {{ scope: url }} }}]"));
         let found = ids(&compare(&config(""), &first_step));
-        assert_eq!(found.contains(&"clients-may-collide"), is_reported, "{client} in `previous`");
+        assert_eq!(found.contains(&NEW_SOURCE), is_reported, "{client} in `previous`");
     }
+}
+
+#[test]
+fn a_realm_elsewhere_makes_no_source_of_names_new() {
+    let renamed = "client: {header: x-b}, previous: [{client: {header: x-a}}]";
+    let partners = "match: {path_prefix: /partners}, client: {header: x-c, realm: partners}";
+    let found = compare(&config(renamed), &config(&format!("{renamed} | {partners}")));
+    assert!(!ids(&found).contains(&NEW_SOURCE));
 }
 
 #[test]

@@ -22,7 +22,7 @@ const REMOVED: &str = "previous-removed";
 fn changes(old: &Value, new: &Value) -> Vec<&'static str> {
     let mut found = ids(&compare(old, new));
     // `changes.rs` tests this note, which says nothing about orders.
-    found.retain(|it| *it != "clients-may-collide");
+    found.retain(|it| *it != crate::changes::NEW_SOURCE);
     found.retain(|it| !["bare-word", "orders-need-storage", "keys-keep-old-terms"].contains(it));
     found
 }

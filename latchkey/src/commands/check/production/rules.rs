@@ -72,7 +72,6 @@ fn item_of(lint: Lint) -> Option<Item> {
         | Lint::UnguardedNow
         | Lint::OrdersReopened
         | Lint::ChangeNotJudged
-        | Lint::ClientScriptChanged
         | Lint::DrainingUnguarded => Item::Changes,
         Lint::RuleShadowed
         | Lint::RuleUnreached
