@@ -24,6 +24,10 @@ pub(super) fn flaws(item: Item, findings: &Findings) -> Vec<Flaw> {
         let (result, question) = match lint {
             Lint::ClientUnproven => (Question, " Is that header always overwritten?"),
             Lint::ClientsAreOne => (Question, " Do you have only one client?"),
+            Lint::ClientScriptChanged => (Question, " Does each caller keep their name?"),
+            Lint::ClientSourceChanged => {
+                (Question, " Does each name mean the same client as before?")
+            }
             Lint::OrderNumbersGuessable => (Question, " Are your order numbers random?"),
             Lint::ClientMayBeGateway
             | Lint::RouteMayChange
@@ -72,6 +76,8 @@ fn item_of(lint: Lint) -> Option<Item> {
         | Lint::UnguardedNow
         | Lint::OrdersReopened
         | Lint::ChangeNotJudged
+        | Lint::ClientScriptChanged
+        | Lint::ClientSourceChanged
         | Lint::DrainingUnguarded => Item::Changes,
         Lint::RuleShadowed
         | Lint::RuleUnreached
@@ -128,4 +134,41 @@ pub(super) fn state_failure(Rule { name, on_state_failure, .. }: &Rule) -> Judge
 
 pub(super) fn enforced(Rule { name, mode, .. }: &Rule) -> Judgement {
     fails_if(*mode == RuleMode::Observe, format!("The rule {name} only observes."))
+}
+
+#[cfg(test)]
+mod tests {
+    use latchkey_envoy_files::{Document, Network, check_against};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn file(client: &str, previous: &Value) -> Document {
+        let rule = json!({
+            "name": "payments",
+            "match": { "path_prefix": "/pay" },
+            "client": { "header": client },
+            "execute": { "direct": true },
+            "on_ambiguous": "hold",
+            "previous": previous,
+        });
+        let config = json!({
+            "namespace": "shop",
+            "secrets": [{ "id": "1", "env": "SECRET" }],
+            "state": { "cluster": "latchkey" },
+            "rules": [rule],
+        });
+        Document { name: "rules.json".to_owned(), text: config.to_string() }
+    }
+
+    #[test]
+    fn a_new_source_of_names_is_a_question_and_fails_no_checklist() {
+        let old = file("x-user", &json!([]));
+        let new = file("x-account", &json!([{ "client": { "header": "x-user" } }]));
+        let findings = check_against(Some(&new), None, Some(&old), Network::default()).unwrap();
+
+        let results: Vec<_> =
+            flaws(Item::Changes, &findings).iter().map(|flaw| flaw.result).collect();
+        assert!(matches!(results[..], [Question]));
+    }
 }
