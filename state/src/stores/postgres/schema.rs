@@ -2,16 +2,17 @@
 //! privileges at each start.
 
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Error, Row};
+use tokio_postgres::{Client, Error, SimpleQueryRow};
 
 use super::error::{cannot_connect, reason};
+use super::request::{Request, Script};
 use crate::StoreError;
 
 /// The script that creates the schema. It calls the schema [`NAME_IN_SCRIPT`].
 const SCHEMA: &str = include_str!("schema.sql");
 const NAME_IN_SCRIPT: &str = "latchkey";
 
-const VERSION: i32 = 1;
+const VERSION: &str = "1";
 
 /// Creates the schema if it is missing, and checks its version and the user's privileges. With
 /// `must_exist`, a missing schema is an error instead.
@@ -45,7 +46,7 @@ pub(super) async fn prepare(
         )));
     };
 
-    match row.get(0) {
+    match row.get(0).unwrap_or_default() {
         VERSION => check_rights(client, schema).await,
         other => Err(StoreError::Unfit(format!(
             "the schema `{schema}` has version {other}, and this Latchkey needs {VERSION}. Use the \
@@ -54,12 +55,20 @@ pub(super) async fn prepare(
     }
 }
 
-async fn select_version(client: &Client, schema: &str) -> Result<Vec<Row>, Error> {
-    let select = format!("SELECT version FROM {schema}.schema_version");
-    client.query_typed(&select, &[]).await
+async fn select_version(client: &Client, schema: &str) -> Result<Vec<SimpleQueryRow>, Error> {
+    // A stricter isolation level takes its snapshot before it looks for the table. It could then
+    // find the table that another server has just created, but not the row in it.
+    let select = Script(format!(
+        "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+         SELECT version FROM {schema}.schema_version"
+    ));
+    select.run(client).await
 }
 
-async fn create_and_select_version(client: &Client, schema: &str) -> Result<Vec<Row>, Error> {
+async fn create_and_select_version(
+    client: &Client,
+    schema: &str,
+) -> Result<Vec<SimpleQueryRow>, Error> {
     // The URL's option `schema` can choose another name than the script has.
     let script = SCHEMA.replace(NAME_IN_SCRIPT, schema);
     let created = client.batch_execute(&script).await;

@@ -1,4 +1,4 @@
-//! Other transactions hold locks that a write needs.
+//! Other transactions hold locks that the store needs.
 
 use std::sync::Arc;
 
@@ -22,6 +22,31 @@ async fn store_and_session(options: &str) -> (Arc<dyn Store>, Client) {
     (Arc::new(store), session)
 }
 
+/// Waits until a statement waits for a lock in the schema that `options` name.
+async fn until_store_waits(options: &str) {
+    let waiting = format!(
+        "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%{}.%'",
+        options.rsplit('=').next().unwrap()
+    );
+    eventually(async || !SHARED.run(&waiting).await.is_empty()).await;
+}
+
+#[tokio::test]
+async fn a_starting_server_sees_a_schema_version_that_is_committed_while_it_reads() {
+    let schema = new_schema();
+    let (_, session) = store_and_session(&schema).await;
+    session.batch_execute("DELETE FROM schema_version").await.unwrap();
+    let create = "BEGIN; LOCK schema_version; INSERT INTO schema_version VALUES (1)";
+    session.batch_execute(create).await.unwrap();
+
+    let url = SHARED.url("postgres", &schema);
+    let start = tokio::spawn(async move { connect(&url).await });
+    until_store_waits(&schema).await;
+    session.batch_execute("COMMIT").await.unwrap();
+
+    start.await.unwrap().unwrap();
+}
+
 #[tokio::test]
 async fn a_version_check_waits_for_uncommitted_writes_to_its_entry() {
     let schema = new_schema();
@@ -39,11 +64,7 @@ async fn a_version_check_waits_for_uncommitted_writes_to_its_entry() {
             let store = Arc::clone(&store);
             async move { get(&*store, 0).await }
         });
-        let waiting = format!(
-            "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%{}.%'",
-            schema.rsplit('=').next().unwrap()
-        );
-        eventually(async || !SHARED.run(&waiting).await.is_empty()).await;
+        until_store_waits(&schema).await;
         session.batch_execute("COMMIT").await.unwrap();
         let expected = version.map(|version| Value { version: Version(version), bytes: vec![] });
         assert_eq!(check.await.unwrap(), expected, "{write}");
