@@ -781,11 +781,16 @@ lints! {
          that client's keys and orders."
         => "Give the new `client` an unused `realm`, unless a name means the same client before and \
             after. See [Change a rule](changes.md#keep-the-old-keys).";
-    ClientScriptChanged = ("client-script-changed", Note):
-        "Keys are stored under the client's name. If the new script gives a caller another name, \
-         that caller's retries run again."
-        => "Keep the old script, and [rename callers](identify.md#rename-callers) with a second \
-            one.";
+    RealmAdded = ("realm-added", Note):
+        "Keys are stored under the realm, a colon and the client's name. If an old name looks the \
+         same, the store cannot tell the two clients apart."
+        => "Choose a realm with which no old name begins. If callers choose their own names, end it \
+            with some random letters.";
+    ClientFilterChanged = ("client-filter-changed", Note):
+        "Keys are stored under the client's name. If a changed script, claim or list of API keys \
+         gives a caller another name, that caller's retries run again."
+        => "Keep the old filter, and [rename callers](identify.md#rename-callers) with a second \
+            header.";
     ChangeNotJudged = ("change-not-judged", Warning):
         "The check cannot tell whether this change keeps the stored keys."
         => "Pass Envoy's whole configuration on both sides, or check the change yourself with \

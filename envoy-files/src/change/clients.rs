@@ -1,12 +1,11 @@
-//! `latchkey check --against`: reports changes that may give clients other names. Keys are stored
-//! under these names, and the files do not show which names your callers have.
+//! `latchkey check --against`: reports changes of the rules after which two clients may have one name.
+//! Keys are stored under these names, and the files do not show which names your callers have.
 
 use std::collections::BTreeSet;
 
 use latchkey_core::config::{ClientName, ClientRule, Rule, RuleMode};
 
 use super::{Lint, Report};
-use crate::checks::scripts_that_name;
 use crate::rules::may_share_names;
 
 /// Reports a new source of names in the same realm. If Bob's old name is `2`, and Alice's new name
@@ -23,36 +22,41 @@ pub(super) fn check_source(old: &Rule, to: usize, report: &mut Report<'_>) {
 
     let what = "a client gets another's responses if its new name is the other's old name";
     let instead = "no change if a name means the same client before and after. Otherwise give the \
-                   new `client` an unused `realm`, such as `v2`, the same one in each rule with \
+                   new `client` an unused `realm`, such as `renamed`, the same one in each rule with \
                    these clients";
     report.add(Lint::ClientSourceChanged, &format!("rules[{to}].client"), what, instead);
 }
 
-/// Reports a change of a Lua script that names the clients.
-pub(super) fn check_scripts(report: &mut Report<'_>) {
-    let (Some(old), Some(new)) = (&report.old.guard, &report.new.guard) else { return };
-
-    let mut headers = BTreeSet::new();
-    for rule in report.old.config.rules.iter().filter(|rule| rule.mode == RuleMode::Enforce) {
-        for client in rule.clients() {
-            if let ClientName::Header(header) = &client.name {
-                headers.insert(header);
+/// Reports each new realm, if keys are stored under names without one. In the store, the client
+/// `17` in the realm `v2` cannot be told from a client whose own name was `v2:17`.
+pub(super) fn check_realms(report: &mut Report<'_>) {
+    let (old, new) = (&report.old.config.rules, &report.new.config.rules);
+    let stored: Vec<_> =
+        old.iter().filter(|rule| rule.mode == RuleMode::Enforce).flat_map(Rule::clients).collect();
+    let may_begin_with = |realm: &str| {
+        stored.iter().filter(|client| client.realm.is_none()).any(|client| match &client.name {
+            ClientName::Fixed(name) => {
+                name.split_once(':').is_some_and(|(start, _)| start == realm)
             }
-        }
-    }
+            ClientName::Header(_) | ClientName::JwtClaim { .. } | ClientName::UriSan => true,
+        })
+    };
 
-    for header in headers {
-        if scripts_that_name(old.before(), header) == scripts_that_name(new.before(), header) {
-            continue;
+    // The old rules have already rejected the names that begin with their realms.
+    let mut known: BTreeSet<_> = old.iter().flat_map(realms).collect();
+    for (index, rule) in new.iter().enumerate() {
+        for realm in realms(rule).filter(|realm| known.insert(realm) && may_begin_with(realm)) {
+            let what = format!(
+                "if a client's old name begins with `{realm}:`, it gets 400, and a client of the \
+                 new realm may get its responses"
+            );
+            let instead = "no change if no name begins so. If callers can choose such names, or \
+                           you are not sure, end the `realm` with some random letters";
+            report.add(Lint::RealmAdded, &format!("rules[{index}].client"), what, instead);
         }
-        let what = format!(
-            "retries run again, unless each client keeps its name. You change a script that uses \
-             `{header}`"
-        );
-        let instead = format!(
-            "no change if each caller gets the same `{header}` as before. Otherwise keep the old \
-             script, and follow docs/identify.md#rename-callers"
-        );
-        report.add(Lint::ClientScriptChanged, "rules", what, &instead);
     }
+}
+
+fn realms(rule: &Rule) -> impl Iterator<Item = &str> {
+    rule.clients().filter_map(|client| client.realm.as_deref())
 }

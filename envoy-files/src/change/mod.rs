@@ -4,6 +4,7 @@
 //! A `Version` is one Latchkey filter's configuration, old or new. `filter` is a file with the new
 //! configuration, which replaces those that are embedded in Envoy's new file, `envoy`.
 
+mod client_header;
 mod clients;
 mod naming;
 mod orders;
@@ -51,7 +52,7 @@ pub(crate) fn check(
 }
 
 /// [`check`] for an `old` whose kind is known. Sets `found.keeps_keys` if the comparison adds no
-/// error and no warning, and no script that names clients has changed.
+/// error and no warning, and no filter that names clients has changed.
 pub(crate) fn compare(
     filter: Option<&Document>,
     envoy: Option<&Source>,
@@ -116,7 +117,7 @@ pub(crate) fn compare(
 
 fn risks(findings: &Findings) -> usize {
     let is_risk = |finding: &&Finding| {
-        finding.severity() != Severity::Note || finding.lint == Lint::ClientScriptChanged
+        finding.severity() != Severity::Note || finding.lint == Lint::ClientFilterChanged
     };
     findings.all().iter().filter(is_risk).count()
 }
@@ -136,7 +137,8 @@ fn report_missing_filter(gateway: &Gateway<'_>, found: &mut Findings) {
 /// Compares one old filter with one that gets its requests.
 fn compare_versions(report: &mut Report<'_>) {
     settings::check(report);
-    clients::check_scripts(report);
+    client_header::check(report);
+    clients::check_realms(report);
     rule::servers_first(report);
 
     let Moves { of_rules, newly_guarded } = requests::moves(report);

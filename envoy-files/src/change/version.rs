@@ -16,6 +16,8 @@ pub(crate) struct Version<'a> {
     pub(crate) written: Value,
     /// The place of a field.
     pub(crate) place: Box<dyn Fn(&str) -> Place + 'a>,
+    /// Envoy's configuration. `None` for a file that stands alone.
+    pub(crate) gateway: Option<&'a Gateway<'a>>,
     /// The filter's place in Envoy's configuration. `None` for a file that stands alone.
     pub(crate) guard: Option<Guard<'a>>,
     /// Its listener's routes. `None` if the input does not have them.
@@ -26,7 +28,7 @@ impl<'a> Version<'a> {
     fn new(config: Config, text: &str, place: impl Fn(&str) -> Place + 'a) -> Self {
         let mut written = serde_json::from_str(text).unwrap_or_default();
         write_defaults(&config, &mut written);
-        Self { config, written, place: Box::new(place), guard: None, routing: None }
+        Self { config, written, place: Box::new(place), gateway: None, guard: None, routing: None }
     }
 
     pub(crate) fn of_file(file: &'a Document) -> Result<Self, InputError> {
@@ -52,7 +54,8 @@ impl<'a> Version<'a> {
                     return Err(InputError::unconfigured(document, guard.plugin.path()));
                 }
             };
-            Ok(Self { routing: Routing::new(gateway, &guard), guard: Some(guard), ..version })
+            let routing = Routing::new(gateway, &guard);
+            Ok(Self { gateway: Some(gateway), routing, guard: Some(guard), ..version })
         };
         gateway.guards().into_iter().filter(|guard| gateway.may_run(guard)).map(read).collect()
     }

@@ -719,7 +719,7 @@ fn every_lint_has_a_change() {
         .iter()
         .map(|(id, _)| *id)
         .chain(crate::changes::LINTS)
-        .chain([crate::changes::NEW_SOURCE])
+        .chain(crate::renames::LINTS)
         .chain(crate::discovery::LINTS)
         .chain(crate::networks::LINTS)
         .chain(crate::orders::LINTS)

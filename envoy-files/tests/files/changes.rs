@@ -3,7 +3,7 @@
 use latchkey_envoy_files::{Findings, Network, check_against, human};
 use serde_json::{Value, json};
 
-use crate::bootstrap::{Bootstrap, cors, document, filter, ids};
+use crate::bootstrap::{Bootstrap, cors, document, ids};
 
 const FORGOTTEN: &str = "keys-forgotten";
 const REFUSED: &str = "keys-refused";
@@ -13,11 +13,8 @@ const UNDECIDED: &str = "change-not-judged";
 const TERMS: &str = "keys-keep-old-terms";
 const ENFORCED: &str = "enforced-now";
 const RESPELLED: &str = "paths-respelled";
-/// Not among [`LINTS`], because it comes with each change of `client`.
-pub(crate) const NEW_SOURCE: &str = "client-source-changed";
-const SCRIPT: &str = "client-script-changed";
-pub(crate) const LINTS: [&str; 9] =
-    [RESPELLED, SCRIPT, FORGOTTEN, REFUSED, UNGUARDED, REMOVED, UNDECIDED, TERMS, ENFORCED];
+pub(crate) const LINTS: [&str; 8] =
+    [RESPELLED, FORGOTTEN, REFUSED, UNGUARDED, REMOVED, UNDECIDED, TERMS, ENFORCED];
 
 /// A configuration from the fields of its rules, which `|` separates. Top-level fields move up.
 pub(crate) fn config(rules: &str) -> Value {
@@ -315,57 +312,6 @@ fn a_change_of_how_envoy_spells_paths_is_reported() {
     });
     assert_eq!(changes(&normalising, &plain), [RESPELLED]);
     assert_eq!(changes(&plain, &normalising), [RESPELLED]);
-}
-
-#[test]
-fn a_new_source_of_names_needs_a_realm_to_keep_clients_apart() {
-    for (client, is_reported) in
-        [("header: x-b", true), ("header: x-b, realm: b", false), ("header: x-a", false)]
-    {
-        let new = fixed(&config(""), config(&format!("client: {{ {client} }}")));
-        let found = ids(&compare(&config(""), &new));
-        assert_eq!(found.contains(&NEW_SOURCE), is_reported, "{client}");
-
-        // The first step of a rollout without errors only reads the new names.
-        let first_step =
-            config(&format!("previous: [{{ client: {{ {client} }}, key: {{ scope: url }} }}]"));
-        let found = ids(&compare(&config(""), &first_step));
-        assert_eq!(found.contains(&NEW_SOURCE), is_reported, "{client} in `previous`");
-    }
-}
-
-#[test]
-fn a_realm_elsewhere_makes_no_source_of_names_new() {
-    let renamed = "client: {header: x-b}, previous: [{client: {header: x-a}}]";
-    let partners = "match: {path_prefix: /partners}, client: {header: x-c, realm: partners}";
-    let found = compare(&config(renamed), &config(&format!("{renamed} | {partners}")));
-    assert!(!ids(&found).contains(&NEW_SOURCE));
-}
-
-#[test]
-fn a_change_of_a_script_is_reported_only_if_it_names_the_clients_of_an_enforcing_rule() {
-    for (header, mode, is_reported) in [
-        ("x-client-id", "enforce", true),
-        ("x-client-id", "observe", false),
-        ("x-other", "enforce", false),
-    ] {
-        let [old, new] = ["id", "login"].map(|field| {
-            let mut lua = filter("ask", "lua.v3.Lua");
-            let code = format!(
-                "function envoy_on_request(r) r:headers():replace('{header}', ask('{field}')) end"
-            );
-            lua["typed_config"]["default_source_code"] = json!({ "inline_string": code });
-
-            let mut envoy = Bootstrap::new();
-            envoy.rule(|rule| rule["client"] = json!({ "header": "x-client-id" }));
-            envoy.rule(|rule| rule["mode"] = json!(mode));
-            envoy.filters(0).insert(0, lua);
-            envoy.0
-        });
-        assert_eq!(changes(&old, &new).contains(&SCRIPT), is_reported, "{header}, {mode}");
-        assert_eq!(human(&compare(&old, &new)).contains("Stored keys are kept"), !is_reported);
-        assert!(changes(&old, &old).is_empty());
-    }
 }
 
 #[test]

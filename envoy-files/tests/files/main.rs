@@ -27,6 +27,7 @@ mod recorded;
 mod recorded_changes;
 mod refused_streams;
 mod removal;
+mod renames;
 mod rerouting;
 mod retries;
 mod rules_file;

@@ -21,8 +21,8 @@ const REMOVED: &str = "previous-removed";
 /// Without the findings that a rule with `once_per` has anyway, or gets for its longer retention.
 fn changes(old: &Value, new: &Value) -> Vec<&'static str> {
     let mut found = ids(&compare(old, new));
-    // `changes.rs` tests this note, which says nothing about orders.
-    found.retain(|it| *it != crate::changes::NEW_SOURCE);
+    // `renames.rs` tests these notes, which say nothing about orders.
+    found.retain(|it| !crate::renames::LINTS.contains(it));
     found.retain(|it| !["bare-word", "orders-need-storage", "keys-keep-old-terms"].contains(it));
     found
 }

@@ -225,13 +225,15 @@ pub(super) fn make_plan(
     headers: Headers,
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
-    let previous_clients: Vec<_> = rule
-        .previous
-        .iter()
-        .map(|previous| client::name(&previous.client, &headers, attributes).ok().flatten())
-        .collect();
+    let client = client::name(&rule.client, &headers, attributes);
+    let (client, previous_clients) = match client::previous_names(rule, &headers, attributes) {
+        Ok(previous_clients) => (client, previous_clients),
+        // If the current name has an error too, report that one.
+        Err(problem) => (client.and(Err(problem)), Vec::new()),
+    };
+
     // `Ok(None)` means that the rule finds no client, and lets such requests pass unguarded.
-    let client = match client::name(&rule.client, &headers, attributes) {
+    let client = match client {
         Ok(None) if previous_clients.iter().all(Option::is_none) => return bypass(rule, &headers),
         Ok(client) => Ok(client),
         // Defer the error: only a request with a key needs a client, and the body may have no key

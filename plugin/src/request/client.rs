@@ -3,7 +3,7 @@
 //!
 //! The rule says whether the name is fixed, or comes from a header, a JWT or a certificate.
 
-use latchkey_core::config::{ClientName, ClientRule, MissingClient};
+use latchkey_core::config::{ClientName, ClientRule, MissingClient, Rule};
 use latchkey_core::http::problem::{Kind, Problem};
 
 use super::{Attributes, Headers};
@@ -21,6 +21,17 @@ const JWT_METADATA: [&str; 3] = ["metadata", "filter_metadata", "envoy.filters.h
 /// Envoy's attribute for the certificate that the client showed.
 const URI_SAN: [&str; 2] = ["connection", "uri_san_peer_certificate"];
 
+/// Why a request has no usable name.
+enum Fault {
+    Missing,
+    Repeated,
+    NotUtf8,
+    NotText,
+    TooLong,
+    /// The rule has no realm, but this name begins with one.
+    InOtherRealm(String),
+}
+
 /// The client's name, `None` if the request passes unguarded.
 ///
 /// A rule's *realm* is a prefix that keeps the clients of two issuers apart: `acme` in the realm
@@ -30,6 +41,44 @@ pub(super) fn name(
     headers: &Headers,
     attributes: &dyn Attributes,
 ) -> Result<Option<String>, Problem> {
+    read_name(rule, headers, attributes).map_err(|fault| invalid_name(rule, &fault))
+}
+
+/// The client's name under each previous version of `rule`. `None` where that version cannot have
+/// stored a key for this client.
+///
+/// `Err` if keys may be stored under a name that the request must not use. Without a look under
+/// that name, a retry would run again.
+pub(super) fn previous_names(
+    rule: &Rule,
+    headers: &Headers,
+    attributes: &dyn Attributes,
+) -> Result<Vec<Option<String>>, Problem> {
+    let read = |client: &ClientRule| read_name(client, headers, attributes);
+    let is_own = |name: &String| {
+        rule.clients().any(|client| matches!(read(client), Ok(Some(own)) if own == *name))
+    };
+
+    let mut names = Vec::new();
+    for previous in &rule.previous {
+        names.push(match read(&previous.client) {
+            Ok(name) => name,
+            Err(Fault::Missing | Fault::NotUtf8 | Fault::NotText | Fault::TooLong) => None,
+            // The old login wrote `partners:acme`, and the realm now gives the same name.
+            Err(Fault::InOtherRealm(name)) if is_own(&name) => Some(name),
+            Err(fault @ (Fault::Repeated | Fault::InOtherRealm(_))) => {
+                return Err(invalid_name(&previous.client, &fault));
+            }
+        });
+    }
+    Ok(names)
+}
+
+fn read_name(
+    rule: &ClientRule,
+    headers: &Headers,
+    attributes: &dyn Attributes,
+) -> Result<Option<String>, Fault> {
     let Some(name) = name_without_realm(rule, headers, attributes)? else { return Ok(None) };
     let name = match &rule.realm {
         Some(realm) => format!("{realm}:{name}"),
@@ -37,10 +86,7 @@ pub(super) fn name(
     };
 
     if name.len() > CLIENT_BYTES_MAX {
-        return Err(invalid_name(
-            rule,
-            &format!("is too long. Use at most {CLIENT_BYTES_MAX} bytes"),
-        ));
+        return Err(Fault::TooLong);
     }
     Ok(Some(name))
 }
@@ -49,14 +95,14 @@ fn name_without_realm(
     rule: &ClientRule,
     headers: &Headers,
     attributes: &dyn Attributes,
-) -> Result<Option<String>, Problem> {
+) -> Result<Option<String>, Fault> {
     let value = match &rule.name {
         ClientName::Fixed(client) => return Ok(Some(client.clone())),
         ClientName::Header(name) => {
             let mut values = headers.all(name);
             let value = values.next().map(<[u8]>::to_vec);
             if values.next().is_some() {
-                return Err(invalid_name(rule, "is repeated. Send it once"));
+                return Err(Fault::Repeated);
             }
             value
         }
@@ -72,35 +118,46 @@ fn name_without_realm(
         None => match rule.missing {
             MissingClient::Bypass => Ok(None),
             MissingClient::Anonymous => Ok(Some(ANONYMOUS.to_owned())),
-            MissingClient::Reject => Err(invalid_name(rule, "is missing. Authenticate")),
+            MissingClient::Reject => Err(Fault::Missing),
         },
     }
 }
 
 /// Checks that a client's name can be stored and shown. A numeric JWT claim arrives with NUL bytes,
 /// so it is rejected.
-fn validate(rule: &ClientRule, value: Vec<u8>) -> Result<String, Problem> {
-    let name =
-        String::from_utf8(value).map_err(|_| invalid_name(rule, "has invalid bytes. Use UTF-8"))?;
+fn validate(rule: &ClientRule, value: Vec<u8>) -> Result<String, Fault> {
+    let name = String::from_utf8(value).map_err(|_| Fault::NotUtf8)?;
     if name.chars().any(char::is_control) {
-        return Err(invalid_name(rule, "is not text. Use a string without control characters"));
+        return Err(Fault::NotText);
     }
 
     let realm = name.split_once(':').map(|(realm, _)| realm);
     if rule.other_realms.iter().any(|other_realm| Some(other_realm.as_str()) == realm) {
-        return Err(invalid_name(rule, "begins with the realm of other clients. Use another name"));
+        return Err(Fault::InOtherRealm(name));
     }
 
     Ok(name)
 }
 
-fn invalid_name(rule: &ClientRule, fault: &str) -> Problem {
+fn invalid_name(rule: &ClientRule, fault: &Fault) -> Problem {
     let source = match &rule.name {
         ClientName::Header(name) => format!("`{name}`"),
         ClientName::JwtClaim { claim, .. } => format!("the token's claim `{claim}`"),
         ClientName::UriSan => "the certificate's URI".to_owned(),
         ClientName::Fixed(_) => "the rule".to_owned(),
     };
-    let detail = format!("The client's name in {source} {fault}, and retry with the same key.");
+    let advice = match fault {
+        Fault::Missing => "is missing. Authenticate",
+        Fault::Repeated => "is repeated. Send it once",
+        Fault::NotUtf8 => "has invalid bytes. Use UTF-8",
+        Fault::NotText => "is not text. Use a string without control characters",
+        Fault::TooLong => &format!("is too long. Use at most {CLIENT_BYTES_MAX} bytes"),
+        // Do not advise another name. A retry would not find its key there, and would run again.
+        Fault::InOtherRealm(_) => {
+            "begins with the realm of other clients. Keep your name, tell the API's operator"
+        }
+    };
+
+    let detail = format!("The client's name in {source} {advice}, and retry with the same key.");
     Problem::new(Kind::ClientUnknown, 400, detail)
 }

@@ -3,13 +3,14 @@
 //! `forecasts` plays one history in both modes. `lives` switches between them, and has operators and restores.
 //! `sessions` has tabs under `one_at_a_time`, and `repeats` a shop that charges each of them. `conditions` has
 //! bodies and responses that are hard to read. `moves` has a store that has moved, and `not_done` a proxy that
-//! calls each response not done.
+//! calls each response not done. `renames` has gateways that name clients in two ways.
 
 mod conditions;
 mod forecasts;
 mod lives;
 mod moves;
 mod not_done;
+mod renames;
 mod repeats;
 mod sessions;
 mod timeouts;
@@ -118,18 +119,23 @@ impl Shop {
 
     /// The plan's rule gets these further `fields`.
     async fn open_with(plan: Plan, fields: &Value) -> Self {
+        Self::open_with_each(plan, [fields; 4]).await
+    }
+
+    /// Each gateway's rule gets its own further `fields`.
+    async fn open_with_each(plan: Plan, fields: [&Value; 4]) -> Self {
         let clock = StoreClock::manual(StoreTime(EPOCH_US));
         let store = Arc::new(MemoryStore::new(clock.clone()));
         let server =
             Server::start(0, StoreLink::new(store.clone()), &clock, &plan, channel().0).await;
-        let gateway = |number| {
+        let gateway = |number: usize| {
             let mut setup: Setup =
                 Plan { streams: false, faults: Faults::default(), ..plan }.gateway_setup();
             setup.json["mode"] = json!(if number < OBSERVING { "enforce" } else { "observe" });
             setup.json["rules"][0]
                 .as_object_mut()
                 .unwrap()
-                .extend(fields.as_object().unwrap().clone());
+                .extend(fields[number].as_object().unwrap().clone());
             let gateway = Gateway::new(number as u64, setup);
             // One gateway of each mode has the right time.
             gateway.envoy.now_us.set(EPOCH_US + number as u64 % 2 * 3_600 * SECOND);

@@ -155,7 +155,7 @@ pub(in crate::config) struct Rule {
     /// Put the latest change first. A rule can have 7 entries, or 3 together with `previous_namespace` or `orders`.
     ///
     /// ```json
-    /// "client": { "header": "x-tenant", "realm": "v2" },
+    /// "client": { "header": "x-tenant", "realm": "renamed" },
     /// "previous": [{ "client": { "header": "x-client-id" } }]
     /// ```
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -402,11 +402,10 @@ pub(in crate::config) struct Client {
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) fixed: Option<String>,
     /// Keeps this rule's clients apart from clients of the same name in other rules. With the realm
-    /// `partners`, the client `acme` becomes `partners:acme`. Rules without a realm reject names that start
-    /// with `partners:`. A realm cannot contain `:`.
+    /// `partners`, the client `acme` becomes `partners:acme`. A `client` without a realm rejects names that
+    /// start with `partners:`, also in `previous`. A realm cannot contain `:`.
     ///
-    /// A new realm hides the keys that were stored before it, unless `previous` has the old `client`. Choose a
-    /// realm with which no existing name begins.
+    /// A new realm hides the keys that were stored before it, unless `previous` has the old `client`.
     ///
     /// ```json
     /// "client": { "jwt_claim": "sub", "realm": "partners" }

@@ -15,7 +15,7 @@ mod tokens;
 
 use latchkey_core::config::{ClientName, Rule};
 
-pub(crate) use self::opaque::scripts_that_name;
+pub(crate) use self::opaque::{loads_code, names};
 pub(crate) use self::proxy::SET_BY;
 use self::proxy::proxy_that_sets;
 pub(super) use self::sources::Sources;

@@ -6,7 +6,6 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use crate::node::Node;
-use crate::read::Filter;
 
 /// Lua code that loads other code.
 const LUA_LOADERS: [&str; 4] = ["require", "dofile", "load(", "loadstring"];
@@ -106,14 +105,6 @@ pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
     }
 }
 
-/// The scripts of the Lua filters among `filters` that have the header's name, as far as the file
-/// has their code.
-pub(crate) fn scripts_that_name<'a>(filters: &[Filter<'a>], header: &str) -> Vec<&'a str> {
-    let configs = filters.iter().filter(|filter| filter.kind == "Lua").filter_map(Filter::config);
-    let all = configs.filter_map(|config| scripts(&config, None)).flatten();
-    all.filter(|code| names(code, header)).collect()
-}
-
 /// The code of a Lua filter. `None` if some of it is not in the file.
 fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>> {
     let mut sources: Vec<_> =
@@ -130,7 +121,7 @@ fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>
     (!scripts.is_empty()).then_some(scripts)
 }
 
-fn loads_code(code: &str) -> bool {
+pub(crate) fn loads_code(code: &str) -> bool {
     LUA_LOADERS.iter().any(|marker| code.contains(marker))
 }
 
@@ -149,7 +140,7 @@ fn is_indirect(code: &str) -> bool {
 }
 
 /// Whether the header's name is a whole word of the text.
-fn names(text: &str, header: &str) -> bool {
+pub(crate) fn names(text: &str, header: &str) -> bool {
     let mut words = text
         .split(|character: char| !character.is_ascii_alphanumeric() && !"-_".contains(character));
     // Words end at dots, so a name with a dot needs a search of the whole text.

@@ -52,3 +52,45 @@ fn a_request_without_a_client_is_marked_as_bypassed_if_the_rule_allows_bypass() 
     let decision = admit(&config, request(&[]), &()).decision;
     assert!(matches!(decision, Decision::Bypass), "{decision:?}");
 }
+
+/// A rule whose client was `x-user`, and is now `x-account` in the realm `v2`.
+fn renamed(missing: &str) -> Config {
+    config(&json!({
+        "client": {"header": "x-account", "realm": "v2", "missing": missing},
+        "previous": [{"client": {"header": "x-user"}}],
+    }))
+}
+
+#[test]
+fn a_request_is_rejected_if_its_keys_may_be_stored_under_an_old_name_that_it_must_not_use() {
+    let in_realm: &[(&str, &[u8])] = &[("x-user", b"v2:zed")];
+    let repeated: &[(&str, &[u8])] = &[("x-user", b"ann"), ("x-user", b"zed")];
+    for old_name in [in_realm, repeated] {
+        for (missing, account) in [("reject", &b"17"[..]), ("anonymous", b""), ("bypass", b"")] {
+            let headers = request(&[old_name, &[("x-account", account)]].concat());
+            assert_eq!(admitted(&renamed(missing), &headers), Err((400, Kind::ClientUnknown)));
+        }
+    }
+}
+
+#[test]
+fn an_old_name_under_which_no_key_can_be_stored_is_skipped() {
+    for old_name in [&b""[..], b"\xff", b"a\tb", &[b'a'; 513]] {
+        let headers = request(&[("x-user", old_name), ("x-account", b"17")]);
+        let claim = complete(&renamed("reject"), &headers, b"").claim;
+        assert_eq!((claim.subject.client.as_str(), claim.previous.len()), ("v2:17", 0));
+    }
+}
+
+#[test]
+fn an_old_name_may_begin_with_the_realm_if_it_is_the_clients_new_name() {
+    let config = config(&json!({
+        "client": {"header": "x-account", "realm": "v2"},
+        "previous": [{"client": {"header": "x-user"}, "namespace": "old"}],
+    }));
+    let headers = request(&[("x-user", b"v2:17"), ("x-account", b"17")]);
+
+    let claim = complete(&config, &headers, b"").claim;
+    let names: Vec<_> = claim.subjects().map(|name| (&*name.namespace, &*name.client)).collect();
+    assert_eq!(names, [("test", "v2:17"), ("old", "v2:17")]);
+}

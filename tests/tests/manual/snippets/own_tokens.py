@@ -19,6 +19,7 @@ CALLERS = {
     "alice-1": Reply(200, {"team": {"id": 9}, "motto": 'a "{" is no "id": 8', "id": 1}),
     "alice-2": Reply(200, b'{\n  "id" : 1,\n  "name": "Alice",\n  "account": 2\n}'),
     "bob": Reply(200, {"teams": [{"id": 1}], "id": 2, "account": 1}),
+    "zed": Reply(200, {"id": "renamed:zed", "account": 3}),
     "ann-lee": Reply(200, {"id": "Ann, Lee"}),
     "ann-roe": Reply(200, {"id": "Ann, Roe"}),
     "expired": Reply(401, {"id": 1}),
@@ -84,11 +85,12 @@ class EnvoyAsks(Case):
 
         self.gateway.write("envoy.yaml", old.replace('"/me", "id"', '"/me", "name"'))
         report = self.gateway.run(LATCHKEY, *check).stdout
-        self.assertIn("note[client-script-changed]", report)
+        self.assertIn("note[client-filter-changed]", report)
         self.assertNotIn("Stored keys are kept", report)
 
     def test_renamed_callers_keep_their_keys_and_get_nobody_elses(self):
         self.runs_once("key", **as_caller("bob"))
+        self.runs_once("key", **as_caller("zed"))
 
         copy = self.lua.partition("\n")[2].replace("x-client-id", "x-account").replace('"/me", "id"', '"/me", "account"')
         renamed = fields(snippet("docs/identify.md", "Rename callers", "json"))
@@ -97,6 +99,8 @@ class EnvoyAsks(Case):
         self.replays("key", **as_caller("bob"))
         # Alice's account is Bob's id.
         self.runs_once("key", **as_caller("alice-2"))
+        # Zed's id begins with the realm, so the gateway must not look under it.
+        self.rejects("client-unknown", "key", **as_caller("zed"))
         # The script skips this spelling of the path, but the rule does not.
         forged = as_caller(None, **{"x-account": "2", "x-client-id": "1"}) | {"path": f"/{PATH}"}
         self.rejects("client-unknown", "key", **forged)

@@ -24,8 +24,8 @@ pub(super) fn flaws(item: Item, findings: &Findings) -> Vec<Flaw> {
         let (result, question) = match lint {
             Lint::ClientUnproven => (Question, " Is that header always overwritten?"),
             Lint::ClientsAreOne => (Question, " Do you have only one client?"),
-            Lint::ClientScriptChanged => (Question, " Does each caller keep their name?"),
-            Lint::ClientSourceChanged => {
+            Lint::ClientFilterChanged => (Question, " Does each caller keep their name?"),
+            Lint::ClientSourceChanged | Lint::RealmAdded => {
                 (Question, " Does each name mean the same client as before?")
             }
             Lint::OrderNumbersGuessable => (Question, " Are your order numbers random?"),
@@ -76,8 +76,9 @@ fn item_of(lint: Lint) -> Option<Item> {
         | Lint::UnguardedNow
         | Lint::OrdersReopened
         | Lint::ChangeNotJudged
-        | Lint::ClientScriptChanged
+        | Lint::ClientFilterChanged
         | Lint::ClientSourceChanged
+        | Lint::RealmAdded
         | Lint::DrainingUnguarded => Item::Changes,
         Lint::RuleShadowed
         | Lint::RuleUnreached
