@@ -789,8 +789,8 @@ lints! {
     ClientFilterChanged = ("client-filter-changed", Note):
         "Keys are stored under the client's name. If a changed script, claim or list of API keys \
          gives a caller another name, that caller's retries run again."
-        => "Keep the old filter, and [rename callers](identify.md#rename-callers) with a second \
-            header.";
+        => "Leave the header as it is, and [write the new names into a second \
+            one](changes.md#change-what-sets-a-header).";
     ChangeNotJudged = ("change-not-judged", Warning):
         "The check cannot tell whether this change keeps the stored keys."
         => "Pass Envoy's whole configuration on both sides, or check the change yourself with \

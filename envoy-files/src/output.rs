@@ -94,6 +94,9 @@ pub fn human(findings: &Findings) -> String {
     }
 
     if findings.keeps_keys {
+        for gap in &findings.not_compared {
+            let _infallible = writeln!(text, "Not compared: {gap}.");
+        }
         text += "Stored keys are kept, as far as the configurations show.\n";
     }
     let counts = [Severity::Error, Severity::Warning, Severity::Note].map(|severity| {

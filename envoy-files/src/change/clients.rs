@@ -11,6 +11,13 @@ use crate::rules::may_share_names;
 /// Reports a new source of names in the same realm. If Bob's old name is `2`, and Alice's new name
 /// is `2` too, then Alice finds Bob's keys. `to` is the index of the new rule.
 pub(super) fn check_source(old: &Rule, to: usize, report: &mut Report<'_>) {
+    if report.new.config.rules[to].client.name != old.client.name
+        && !matches!(old.client.name, ClientName::Fixed(_))
+    {
+        let gap = "whether your login still supplies the old name. Without it, retries run again";
+        report.found.not_compared.insert(gap.to_owned());
+    }
+
     // A source in `previous` counts too, because the gateway looks for keys under its names.
     let is_known = |new: &ClientRule| {
         old.clients().any(|known| known.name == new.name && known.realm == new.realm)
@@ -20,11 +27,28 @@ pub(super) fn check_source(old: &Rule, to: usize, report: &mut Report<'_>) {
         return;
     }
 
-    let what = "a client gets another's responses if its new name is the other's old name";
-    let instead = "no change if a name means the same client before and after. Otherwise give the \
-                   new `client` an unused `realm`, such as `renamed`, the same one in each rule with \
-                   these clients";
-    report.add(Lint::ClientSourceChanged, &format!("rules[{to}].client"), what, instead);
+    let what = "without a new `realm`, a client gets another's responses if its new name is the \
+                other's old name";
+    let instead = format!(
+        "no change if a name means the same client before and after. Otherwise give the new \
+         `client` `\"realm\": \"{}\"`, in each rule with these clients",
+        unused_realm(report)
+    );
+    report.add(Lint::ClientSourceChanged, &format!("rules[{to}].client"), what, &instead);
+}
+
+/// The first of `renamed`, `renamed-2` and so on that neither configuration has.
+fn unused_realm(report: &Report<'_>) -> String {
+    let rules = report.old.config.rules.iter().chain(&report.new.config.rules);
+    let used: BTreeSet<_> = rules.flat_map(realms).collect();
+
+    let mut realm = "renamed".to_owned();
+    let mut number = 1;
+    while used.contains(realm.as_str()) {
+        number += 1;
+        realm = format!("renamed-{number}");
+    }
+    realm
 }
 
 /// Reports each new realm, if keys are stored under names without one. In the store, the client
@@ -47,12 +71,12 @@ pub(super) fn check_realms(report: &mut Report<'_>) {
     for (index, rule) in new.iter().enumerate() {
         for realm in realms(rule).filter(|realm| known.insert(realm) && may_begin_with(realm)) {
             let what = format!(
-                "if a client's old name begins with `{realm}:`, it gets 400, and a client of the \
-                 new realm may get its responses"
+                "clients whose old name begins with `{realm}:` get 400, and may share responses \
+                 with clients of that realm"
             );
-            let instead = "no change if no name begins so. If callers can choose such names, or \
-                           you are not sure, end the `realm` with some random letters";
-            report.add(Lint::RealmAdded, &format!("rules[{index}].client"), what, instead);
+            let instead = "no change if you have no such client. If callers can choose such names, \
+                           or you are not sure, end the `realm` with some random letters";
+            report.add(Lint::RealmAdded, &format!("rules[{index}]"), what, instead);
         }
     }
 }

@@ -6,6 +6,7 @@
 
 mod client_header;
 mod clients;
+mod header_writers;
 mod naming;
 mod orders;
 mod parts;

@@ -11,8 +11,8 @@ use std::fmt;
 use latchkey_core::config::{Config, Host, Match, Rule, Target};
 
 use super::parts::{self, Renamed, Values};
-use super::{Lint, Report};
-use crate::read::{Choice, Handling, Routing, examples, handling, handlings};
+use super::{Lint, Report, Version};
+use crate::read::{Choice, Handling, Route, Routing, examples, handling, handlings};
 
 /// Stands for the hosts that no rule and no route names.
 const OTHER_HOST: &str = "";
@@ -102,6 +102,31 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     moves
 }
 
+/// The old and the new route for each kind of request that has reached a service under a rule for
+/// which `counts` is true. `None` if there are too many kinds, or a document lacks its routes.
+pub(super) fn routes_before_and_after<'a>(
+    old: &'a Version<'a>,
+    new: &'a Version<'a>,
+    counts: impl Fn(&Rule) -> bool,
+) -> Option<Vec<[&'a Route<'a>; 2]>> {
+    let routings = [Some(old.routing.as_ref()?), Some(new.routing.as_ref()?)];
+
+    let mut pairs = BTreeMap::new();
+    for_each_request([&old.config, &new.config], routings, |request, [before, after]| {
+        let handlings = request.handlings(&old.config, before);
+        if handlings.iter().filter_map(|handling| handling.rule(&old.config)).any(&counts)
+            && let (Some(from), Some(to)) = (request.route(before), request.route(after))
+            && from.route.forwards()
+            && to.route.forwards()
+        {
+            let pair = [&from.route, &to.route];
+            pairs.insert(pair.map(|route| route.node.path()), pair);
+        }
+        Some(())
+    })?;
+    Some(pairs.into_values().collect())
+}
+
 /// Removes duplicate methods and puts `POST` first, because findings show the first method that
 /// matches.
 fn post_first<'a>(methods: impl IntoIterator<Item = &'a String>) -> Vec<&'a String> {
@@ -124,6 +149,20 @@ fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
 
 /// Tries each kind of host, path and method on both sides. `None` if there are too many kinds.
 fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Option<Examples> {
+    let mut examples = Examples::new();
+    for_each_request(configs, routings, |request, routes| {
+        request.add_to(&mut examples, configs, routes)
+    })?;
+    Some(examples)
+}
+
+/// Calls `visit` with each kind of request, and the routes that have its host and path. `None` if
+/// there are too many kinds, also for `visit`.
+fn for_each_request<'a>(
+    configs: [&Config; 2],
+    routings: [Option<&'a Routing<'a>>; 2],
+    mut visit: impl FnMut(&Request<'_>, &[Vec<&'a Choice<'a>>; 2]) -> Option<()>,
+) -> Option<()> {
     let matches: Vec<&Match> =
         configs.into_iter().flat_map(|config| &config.rules).map(|rule| &rule.matches).collect();
     let choices: Vec<&Choice<'_>> =
@@ -132,7 +171,6 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
     let methods = post_first(matches.iter().flat_map(|of_rule| &of_rule.methods));
     let hosts = example_hosts(&matches, &choices);
 
-    let mut examples = Examples::new();
     for host in &hosts {
         let routes =
             routings.map(|side| side.map(|routing| routing.of_host(host)).unwrap_or_default());
@@ -151,13 +189,12 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
             conditions.extend(routes.iter().flatten().map(|route| route.condition.as_deref()));
             for condition in conditions {
                 for method in &methods {
-                    let request = Request { method, host, path, condition };
-                    request.add_to(&mut examples, configs, &routes)?;
+                    visit(&Request { method, host, path, condition }, &routes)?;
                 }
             }
         }
     }
-    Some(examples)
+    Some(())
 }
 
 /// An example of each kind of path that the rules and routes tell apart. `None` if there are too
@@ -236,12 +273,14 @@ impl Request<'_> {
         format!("{self}{}", clauses.join(" and"))
     }
 
+    /// The route that this request takes, among those that have its host and path.
+    fn route<'a>(&self, routes: &[&'a Choice<'a>]) -> Option<&'a Choice<'a>> {
+        routes.iter().copied().find(|route| route.takes(self.method, self.condition))
+    }
+
     /// What can happen to this request, in the order in which the filter tries each `match.when`.
     fn handlings(&self, config: &Config, routes: &[&Choice<'_>]) -> Vec<Handling> {
-        let named = routes
-            .iter()
-            .find(|route| route.takes(self.method, self.condition))
-            .and_then(|route| route.rule);
+        let named = self.route(routes).and_then(|route| route.rule);
         let [method, host, path] = [self.method, self.host, self.path].map(str::as_bytes);
         handlings(config, named, &Target::new(vec![method], host, path))
     }

@@ -3,6 +3,7 @@
 
 pub(crate) mod route_list;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::Serialize;
@@ -73,6 +74,8 @@ pub struct Findings {
     all: Vec<Finding>,
     /// Whether a change was compared, and puts no stored key at risk.
     pub(crate) keeps_keys: bool,
+    /// What decides clients' names too, but the comparison could not see.
+    pub(crate) not_compared: BTreeSet<String>,
     pub(crate) routes: RouteList,
 }
 

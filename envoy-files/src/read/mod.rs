@@ -45,6 +45,7 @@ pub(crate) use manager::{Manager, is_set};
 pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
 pub(crate) use routes::{RULE, Route, Traffic};
 pub(crate) use routing::{Choice, Handling, Routing, handling, handlings};
+pub(crate) use script::plain_code;
 
 /// The cluster of the internal listener, for rules that name none.
 pub(crate) const EXECUTE_CLUSTER: &str = "latchkey_execute";

@@ -15,6 +15,7 @@ pub(crate) struct Routing<'a> {
 
 /// A route, as far as it chooses a rule.
 pub(crate) struct Choice<'a> {
+    pub(crate) route: Route<'a>,
     pub(crate) domains: Vec<&'a str>,
     /// `None` for any path.
     pub(crate) path: Option<Regex>,
@@ -56,7 +57,8 @@ impl<'a> Choice<'a> {
             Some(_) | None => None,
         };
 
-        Some(Self { domains: route.host.texts("domains"), path, matcher, condition, rule: None })
+        let domains = route.host.texts("domains");
+        Some(Self { route: route.clone(), domains, path, matcher, condition, rule: None })
     }
 
     pub(crate) fn has_path(&self, path: &str) -> bool {

@@ -38,8 +38,7 @@ impl Manager<'_> {
             && !self.written_headers(filter).iter().any(|arguments| arguments.starts_with(&quoted))
     }
 
-    /// The settings and scripts of a user's Lua filter: in lower case, without white space, and
-    /// with `"` for each quote.
+    /// The settings and scripts of a user's Lua filter, as [`plain_code`].
     fn code(&self, filter: &Filter<'_>) -> String {
         if filter.kind != "Lua" || filter.is_carrier() {
             return String::new();
@@ -47,9 +46,7 @@ impl Manager<'_> {
         // The scripts are strings in JSON.
         let settings =
             self.settings(filter).replace("\\n", "").replace("\\t", "").replace("\\r", "");
-        let code =
-            settings.replace(|character: char| character.is_whitespace() || character == '\\', "");
-        code.replace('\'', "\"").to_ascii_lowercase()
+        plain_code(&settings.replace('\\', ""))
     }
 
     /// For each call that writes a request header, the code after its `(`. That begins with the
@@ -71,4 +68,9 @@ impl Manager<'_> {
         }
         arguments
     }
+}
+
+/// `code` in lower case, without white space, and with `"` for each quote.
+pub(crate) fn plain_code(code: &str) -> String {
+    code.to_ascii_lowercase().replace(char::is_whitespace, "").replace('\'', "\"")
 }

@@ -1,5 +1,6 @@
 //! `latchkey check --against`, for changes that give clients other names.
 
+use latchkey_envoy_files::human;
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, filter, ids, remove};
@@ -33,6 +34,16 @@ fn a_realm_elsewhere_makes_no_source_of_names_new() {
     let partners = "match: {path_prefix: /partners}, client: {header: x-c, realm: partners}";
     let found = compare(&config(renamed), &config(&format!("{renamed} | {partners}")));
     assert!(!ids(&found).contains(&NEW_SOURCE));
+}
+
+#[test]
+fn the_advised_realm_is_one_that_no_rule_has() {
+    for (realm, advised) in [("", "renamed"), (", realm: renamed", "renamed-2")] {
+        let [old, new] =
+            ["x-a", "x-b"].map(|it| config(&format!("client: {{header: {it}{realm}}}")));
+        let text = human(&compare(&old, &fixed(&old, new)));
+        assert!(text.contains(&format!(r#"`"realm": "{advised}"`"#)), "{text}");
+    }
 }
 
 #[test]
@@ -85,7 +96,7 @@ fn with_script(source: &Value, own: &Value) -> Bootstrap {
 fn is_reported(old: &Bootstrap, new: &Bootstrap) -> bool {
     let found = compare(&old.0, &new.0);
     let is_reported = ids(&found).contains(&FILTER);
-    let says_kept = latchkey_envoy_files::human(&found).contains("Stored keys are kept");
+    let says_kept = human(&found).contains("Stored keys are kept");
     assert!(!(is_reported && says_kept));
     is_reported
 }
@@ -141,21 +152,47 @@ fn a_script_counts_as_changed_wherever_the_file_chooses_its_code_or_parameters()
 }
 
 #[test]
-fn a_new_route_is_reported_only_if_it_runs_another_script_for_guarded_requests() {
-    let mut old = with_script(&script("x-client-id", "id"), &Value::Null);
-    old.rule(|rule| rule["match"] = json!({ "path_prefix": "/pay" }));
+fn a_change_of_routes_is_reported_only_if_guarded_requests_get_another_script() {
+    // Each route has a prefix, and the name of its script.
+    let with_routes = |routes: &[(&str, &str)]| {
+        let mut envoy = with_script(&script("x-client-id", "id"), &Value::Null);
+        envoy.rule(|rule| rule["match"] = json!({ "path_prefix": "/pay" }));
+        let list = envoy.manager(0, "route_config.virtual_hosts.0.routes");
+        let action = list[0]["route"].clone();
+        let route = |(prefix, name): &(&str, &str)| {
+            let own = json!({ "ask": { "name": name } });
+            json!({ "match": { "prefix": prefix }, "route": action, "typed_per_filter_config": own })
+        };
+        *list = routes.iter().map(route).collect();
+        envoy
+    };
 
-    for (prefix, name, expected) in
-        [("/pay/cards", "login", true), ("/pay/cards", "id", false), ("/health", "login", false)]
-    {
-        let mut new = old.clone();
-        let mut route = new.manager(0, "route_config.virtual_hosts.0.routes.0").clone();
-        route["match"] = json!({ "prefix": prefix });
-        route["typed_per_filter_config"] = json!({ "ask": { "name": name } });
-        let routes = new.manager(0, "route_config.virtual_hosts.0.routes");
-        routes.as_array_mut().unwrap().insert(0, route);
-        assert_eq!(is_reported(&old, &new), expected, "{prefix}, {name}");
+    let (cards, rest) = (("/pay/cards", "login"), ("/", "id"));
+    let old = with_routes(&[cards, rest]);
+    for (routes, expected) in [
+        (&[rest][..], true),
+        (&[rest, cards], true),
+        (&[cards, ("/pay/bank", "login"), rest], true),
+        (&[cards, ("/pay/bank", "id"), rest], false),
+        (&[("/health", "login"), cards, rest], false),
+    ] {
+        assert_eq!(is_reported(&old, &with_routes(routes)), expected, "{routes:?}");
     }
+
+    let mut with_domain = old.clone();
+    *with_domain.manager(0, "route_config.virtual_hosts.0.domains") = json!(["*", "api.example"]);
+    assert!(!is_reported(&old, &with_domain));
+}
+
+#[test]
+fn words_in_a_script_that_only_look_like_a_loader_are_no_reason_for_a_note() {
+    let [old, new] = ["1", "2"].map(|number| {
+        with_script(
+            &script("x-other", &format!("payload({number}) --[[ required ]]")),
+            &Value::Null,
+        )
+    });
+    assert!(!is_reported(&old, &new));
 }
 
 #[test]
@@ -189,17 +226,93 @@ fn another_claim_or_value_for_the_clients_header_is_reported() {
     }
 }
 
-#[test]
-fn api_keys_are_reported_only_if_one_gets_another_name() {
-    let with_keys = |keys: &[(&str, &str)]| {
-        let list: Vec<_> =
-            keys.iter().map(|(key, client)| json!({ "key": key, "client": client })).collect();
-        let settings = json!({ "credentials": list, "forwarding": { "header": "x-client-id" } });
-        with_filter("api_key_auth.v3.ApiKeyAuth", &settings, &Value::Null)
-    };
-    let old = with_keys(&[("k1", "ann"), ("k2", "bob")]);
+fn with_keys(keys: &[(&str, &str)]) -> Bootstrap {
+    let list: Vec<_> =
+        keys.iter().map(|(key, client)| json!({ "key": key, "client": client })).collect();
+    let settings = json!({ "credentials": list, "forwarding": { "header": "x-client-id" } });
+    with_filter("api_key_auth.v3.ApiKeyAuth", &settings, &Value::Null)
+}
 
-    assert!(is_reported(&old, &with_keys(&[("k1", "ann"), ("k2", "robert")])));
-    // Bob's key is replaced, Ann leaves, and Zed comes.
-    assert!(!is_reported(&old, &with_keys(&[("k3", "bob"), ("k4", "zed")])));
+#[test]
+fn api_keys_are_reported_only_if_a_client_may_get_another_name() {
+    let old = with_keys(&[("k1", "ann"), ("k2", "bob")]);
+    for (keys, expected) in [
+        (&[("k1", "bob"), ("k2", "ann")][..], true),
+        (&[("k1", "ann"), ("k3", "robert")], true),
+        (&[("k1", "ann"), ("k3", "bob"), ("k4", "zed")], false),
+        (&[("k2", "bob")], false),
+    ] {
+        assert_eq!(is_reported(&old, &with_keys(keys)), expected, "{keys:?}");
+    }
+}
+
+#[test]
+fn another_kind_of_login_is_reported() {
+    let upstream =
+        json!({ "allowed_upstream_headers": { "patterns": [{ "exact": "x-client-id" }] } });
+    let logins = [
+        with_keys(&[("k1", "ann")]),
+        with_filter(
+            "basic_auth.v3.BasicAuth",
+            &json!({ "forward_username_header": "x-client-id" }),
+            &Value::Null,
+        ),
+        with_filter(
+            "ext_authz.v3.ExtAuthz",
+            &json!({ "http_service": { "authorization_response": upstream } }),
+            &Value::Null,
+        ),
+        with_filter("ext_authz.v3.ExtAuthz", &json!({ "grpc_service": {} }), &Value::Null),
+    ];
+    for (from, old) in logins.iter().enumerate() {
+        for (to, new) in logins.iter().enumerate() {
+            assert_eq!(is_reported(old, new), from != to, "from {from} to {to}");
+        }
+    }
+}
+
+#[test]
+fn a_name_is_followed_through_the_headers_that_a_script_reads() {
+    for (copied, expected) in [("x-user", true), ("x-other", false)] {
+        let with_first = |first: Value| {
+            let mut envoy =
+                with_script(&script("x-client-id", "r:headers():get('X-User')"), &Value::Null);
+            envoy.filters(0).insert(0, first);
+            envoy
+        };
+
+        let [old, new] = ["sub", "email"].map(|claim| {
+            let mut jwt = filter("first", "jwt_authn.v3.JwtAuthentication");
+            let copies = json!([{ "header_name": copied, "claim_name": claim }]);
+            jwt["typed_config"]["providers"] = json!({ "login": { "claim_to_headers": copies } });
+            with_first(jwt)
+        });
+        assert_eq!(is_reported(&old, &new), expected, "a claim in {copied}");
+
+        let [old, new] = ["id", "login"].map(|field| {
+            let mut lua = filter("first", "lua.v3.Lua");
+            lua["typed_config"]["default_source_code"] = script(copied, field);
+            with_first(lua)
+        });
+        assert_eq!(is_reported(&old, &new), expected, "a script for {copied}");
+    }
+}
+
+#[test]
+fn the_verdict_lists_what_it_could_not_compare() {
+    let keys = with_keys(&[("k1", "ann")]).0;
+    let dump = with_keys(&[("[redacted]", "[redacted]")]).0;
+    let file = with_script(&json!({ "filename": "a.lua" }), &Value::Null).0;
+    let service =
+        with_filter("ext_authz.v3.ExtAuthz", &json!({ "grpc_service": {} }), &Value::Null).0;
+    for (old, new, gap) in [
+        (&dump, &keys, "the names of API keys"),
+        (&file, &file, "Lua code in other files"),
+        (&service, &service, "what the filter `ask` may write"),
+        (&config(""), &config(""), "the filters that set `x-a`"),
+    ] {
+        let text = human(&compare(old, new));
+        assert!(text.contains(&format!("Not compared: {gap}")), "{text}");
+    }
+    assert!(!human(&compare(&keys, &keys)).contains("Not compared"));
 }

@@ -25,7 +25,6 @@ const URI_SAN: [&str; 2] = ["connection", "uri_san_peer_certificate"];
 enum Fault {
     Missing,
     Repeated,
-    NotUtf8,
     NotText,
     TooLong,
     /// The rule has no realm, but this name begins with one.
@@ -63,7 +62,7 @@ pub(super) fn previous_names(
     for previous in &rule.previous {
         names.push(match read(&previous.client) {
             Ok(name) => name,
-            Err(Fault::Missing | Fault::NotUtf8 | Fault::NotText | Fault::TooLong) => None,
+            Err(Fault::Missing | Fault::NotText | Fault::TooLong) => None,
             // The old login wrote `partners:acme`, and the realm now gives the same name.
             Err(Fault::InOtherRealm(name)) if is_own(&name) => Some(name),
             Err(fault @ (Fault::Repeated | Fault::InOtherRealm(_))) => {
@@ -126,7 +125,7 @@ fn name_without_realm(
 /// Checks that a client's name can be stored and shown. A numeric JWT claim arrives with NUL bytes,
 /// so it is rejected.
 fn validate(rule: &ClientRule, value: Vec<u8>) -> Result<String, Fault> {
-    let name = String::from_utf8(value).map_err(|_| Fault::NotUtf8)?;
+    let name = String::from_utf8(value).map_err(|_| Fault::NotText)?;
     if name.chars().any(char::is_control) {
         return Err(Fault::NotText);
     }
@@ -149,8 +148,7 @@ fn invalid_name(rule: &ClientRule, fault: &Fault) -> Problem {
     let advice = match fault {
         Fault::Missing => "is missing. Authenticate",
         Fault::Repeated => "is repeated. Send it once",
-        Fault::NotUtf8 => "has invalid bytes. Use UTF-8",
-        Fault::NotText => "is not text. Use a string without control characters",
+        Fault::NotText => "is not text. Use a string in UTF-8 without control characters",
         Fault::TooLong => &format!("is too long. Use at most {CLIENT_BYTES_MAX} bytes"),
         // Do not advise another name. A retry would not find its key there, and would run again.
         Fault::InOtherRealm(_) => {

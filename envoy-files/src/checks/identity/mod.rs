@@ -15,7 +15,7 @@ mod tokens;
 
 use latchkey_core::config::{ClientName, Rule};
 
-pub(crate) use self::opaque::{loads_code, names};
+pub(crate) use self::opaque::{collect, names};
 pub(crate) use self::proxy::SET_BY;
 use self::proxy::proxy_that_sets;
 pub(super) use self::sources::Sources;
@@ -275,10 +275,20 @@ fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule)
             }
             false
         }
-        kind if KNOWN.contains(&kind) => false,
-        kind if opaque::ignores(kind, &config, own, header) => false,
+        kind if !may_use_header(kind, &config, own, header) => false,
         // External services, scripts and unknown filters.
         _ => return Proof::Unknown,
     };
     if proven { Proof::Proven } else { Proof::None }
+}
+
+/// Whether a filter of this kind may set or verify the header. `own` is the route's configuration
+/// of it.
+pub(crate) fn may_use_header(
+    kind: &str,
+    config: &Node<'_>,
+    own: Option<&Node<'_>>,
+    header: &str,
+) -> bool {
+    !KNOWN.contains(&kind) && !opaque::ignores(kind, config, own, header)
 }

@@ -121,7 +121,7 @@ fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>
     (!scripts.is_empty()).then_some(scripts)
 }
 
-pub(crate) fn loads_code(code: &str) -> bool {
+fn loads_code(code: &str) -> bool {
     LUA_LOADERS.iter().any(|marker| code.contains(marker))
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn names(text: &str, header: &str) -> bool {
 }
 
 /// Adds all strings within `value` to `texts`.
-fn collect<'a>(value: &'a Value, texts: &mut Vec<&'a str>) {
+pub(crate) fn collect<'a>(value: &'a Value, texts: &mut Vec<&'a str>) {
     match value {
         Value::String(text) => texts.push(text),
         Value::Array(items) => items.iter().for_each(|item| collect(item, texts)),

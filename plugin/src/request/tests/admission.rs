@@ -234,7 +234,7 @@ fn error_texts_for_invalid_keys_clients_and_headers_match_the_snapshot() {
     idempotency-client-unknown: The client's name in `x-client` is missing. Authenticate, and retry with the same key.
     idempotency-client-unknown: The client's name in `x-client` is repeated. Send it once, and retry with the same key.
     idempotency-client-unknown: The client's name in `x-client` is too long. Use at most 512 bytes, and retry with the same key.
-    idempotency-client-unknown: The client's name in `x-client` has invalid bytes. Use UTF-8, and retry with the same key.
+    idempotency-client-unknown: The client's name in `x-client` is not text. Use a string in UTF-8 without control characters, and retry with the same key.
     idempotency-header-invalid: `:path` is not valid UTF-8. Encode it, and retry with the same key.
     idempotency-header-invalid: `:method` or `:path` is missing. Send both.
     "#);

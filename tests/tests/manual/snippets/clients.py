@@ -40,6 +40,32 @@ class Clients(Case):
         self.replays("key", headers=credential | {"x-client-id": "globex"})
         self.assertEqual(self.stops("key", headers={"x-client-id": "acme"}).status, 401)
 
+    def test_a_copy_of_the_api_keys_renames_a_client_and_keeps_its_keys(self):
+        first = snippet("docs/identify.md", "By header", "yaml")
+        credential = {"x-api-key": "replace-with-a-long-random-key"}
+        self.guard(BY_HEADER, filters=first)
+        self.runs_once("key", headers=credential)
+
+        copy = first.partition("\n")[2].replace("x-client-id", "x-tenant").replace("acme", "acme-inc")
+        filters = first.replace("hide_credentials: true", "hide_credentials: false") + "\n" + copy
+        self.change({"rules": [rule(snippet("docs/filter.md", "previous", "json"))]}, filters=filters)
+        self.replays("key", headers=credential)
+        self.runs_once("new-key", headers=credential)
+
+    def test_a_second_claim_renames_a_client_and_keeps_its_keys(self):
+        def copying(claims):
+            entries = [{"header_name": header, "claim_name": claim} for header, claim in claims.items()]
+            return jwt_login().replace("payload_in_metadata: jwt_payload", f"claim_to_headers: {entries}")
+
+        token = login(sub="alice", account="acme")
+        self.guard(BY_HEADER, filters=copying({"x-client-id": "sub"}))
+        self.runs_once("key", headers=token)
+
+        filters = copying({"x-client-id": "sub", "x-tenant": "account"})
+        self.change({"rules": [rule(snippet("docs/filter.md", "previous", "json"))]}, filters=filters)
+        self.replays("key", headers=token)
+        self.runs_once("new-key", headers=token)
+
     def test_check_trusts_a_header_only_with_the_note_about_the_proxy(self):
         self.guard(BY_HEADER, filters=NO_LOGIN)
         self.assertNotEqual(self.envoy.errors(), [])

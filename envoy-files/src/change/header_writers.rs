@@ -1,0 +1,264 @@
+//! `latchkey check --against`: reads what decides the value of a request's header, from the filters
+//! before Latchkey. A file and the dump of its running Envoy give equal settings.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::checks::{collect, may_use_header, names};
+use crate::node::Node;
+use crate::read::{Filter, Guard, Route, plain_code};
+
+/// What a dump has in place of an API key, and of its client's name.
+const REDACTED: &str = "[redacted]";
+
+/// The fields of Envoy's `DataSource` with which a script's code is not readable in the file.
+const CODE_ELSEWHERE: [&str; 3] = ["filename", "inline_bytes", "environment_variable"];
+
+/// The functions of Lua that load other code.
+const LOADS: [&str; 5] = ["require", "dofile", "load", "loadfile", "loadstring"];
+
+/// What stands before the name of a header that a script or a value reads, in [`plain_code`].
+const READS: [&str; 3] = [":get(\"", "%req(", "%request_header("];
+
+/// What decides a header's value for some requests.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Writers {
+    /// Kinds of filters, scripts and values. Any difference may rename clients.
+    settings: Vec<Value>,
+    /// The client of each API key, and the claim of each issuer. These lists may grow and shrink.
+    logins: BTreeMap<String, String>,
+    /// What may decide the value too, but is not in the document.
+    pub(super) unseen: BTreeSet<String>,
+}
+
+/// Reads filters from the last to the first, and so follows a name back to where it comes from.
+struct Reader<'a> {
+    writers: Writers,
+    header: &'a str,
+    /// The headers that the writers so far read.
+    inputs: BTreeSet<String>,
+}
+
+enum Script<'a> {
+    Code(&'a str),
+    /// The name of its file, or whatever else stands for its code.
+    Elsewhere(&'a str),
+}
+
+// === impl Writers ===
+
+impl Writers {
+    /// Reads the filters before `guard`, as they run on `route`, or on any route.
+    pub(super) fn of(guard: &Guard<'_>, route: Option<&Route<'_>>, header: &str) -> Self {
+        let mut reader = Reader { writers: Self::default(), header, inputs: BTreeSet::new() };
+        for filter in guard.before().iter().rev() {
+            if !filter.is_carrier() && route.is_none_or(|route| route.runs(filter)) {
+                reader.read(filter, route);
+            }
+        }
+        reader.writers
+    }
+
+    /// Whether a caller may get another name than `old` has given it.
+    pub(super) fn renames(&self, old: &Self) -> bool {
+        let has_new_name = |(login, name)| self.logins.get(login).is_some_and(|new| new != name);
+        // A client may get a new API key and a new name at once.
+        let [old_names, new_names] =
+            [old, self].map(|all| BTreeSet::from_iter(all.logins.values()));
+        let is_replaced = !old_names.is_subset(&new_names) && !new_names.is_subset(&old_names);
+
+        self.settings != old.settings || old.logins.iter().any(has_new_name) || is_replaced
+    }
+}
+
+// === impl Reader ===
+
+impl Reader<'_> {
+    fn read(&mut self, filter: &Filter<'_>, route: Option<&Route<'_>>) {
+        let Some(config) = filter.config() else { return self.add_opaque(filter) };
+        // Envoy's `FilterConfig` can wrap a route's settings.
+        let own = route.and_then(|route| route.per_filter(filter.name()));
+        let own = own.map(|own| own.get("config").unwrap_or(own));
+
+        match filter.kind {
+            "Lua" => {
+                let parameters = script_parameters(filter, route, own.as_ref());
+                for script in scripts(&config, own.as_ref(), route.is_some()) {
+                    self.add_script(&script, &parameters);
+                }
+            }
+            "JwtAuthentication" => self.add_claims(&config),
+            "HeaderMutation" => [config].iter().chain(&own).for_each(|list| self.add_values(list)),
+            "ApiKeyAuth" => self.add_api_keys(&config, own.as_ref()),
+            "BasicAuth" if self.matters(config.text("forward_username_header")) => {
+                self.writers.settings.push(filter.kind.into());
+            }
+            kind if may_use_header(kind, &config, own.as_ref(), self.header) => {
+                self.add_opaque(filter);
+                for text in mentions(config.value(), self.header) {
+                    self.writers.settings.extend([kind, text].map(Value::from));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether `name` is the header, or one from which its value is made.
+    fn matters(&self, name: Option<&str>) -> bool {
+        let name = name.map(str::to_ascii_lowercase);
+        name.is_some_and(|name| name == self.header || self.inputs.contains(&name))
+    }
+
+    fn add_opaque(&mut self, filter: &Filter<'_>) {
+        let gap = format!("what the filter `{}` may write into `{}`", filter.name(), self.header);
+        self.writers.unseen.insert(gap);
+    }
+
+    /// Adds a script or a header's value, and the headers that it reads.
+    fn add_code(&mut self, code: &str) {
+        self.writers.settings.push(code.into());
+
+        let code = plain_code(code);
+        for rest in READS.iter().flat_map(|start| code.split(start).skip(1)) {
+            self.inputs.extend(rest.split(['"', ')']).next().map(str::to_owned));
+        }
+    }
+
+    fn add_script(&mut self, script: &Script<'_>, parameters: &[Value]) {
+        let (code, is_partial) = match *script {
+            Script::Code(code) => (code, loads_code(code)),
+            Script::Elsewhere(place) => (place, true),
+        };
+        if is_partial {
+            self.writers.unseen.insert("Lua code in other files".to_owned());
+        }
+
+        let plain = plain_code(code);
+        let writes = |input: &String| {
+            ["add", "replace"].iter().any(|call| plain.contains(&format!(":{call}(\"{input}\"")))
+        };
+        let is_named = names(code, self.header)
+            || parameters.iter().any(|values| !mentions(values, self.header).is_empty());
+        if is_partial || is_named || self.inputs.iter().any(writes) {
+            self.add_code(code);
+            self.writers.settings.extend_from_slice(parameters);
+        }
+    }
+
+    fn add_claims(&mut self, config: &Node<'_>) {
+        let mut copied_to = BTreeSet::new();
+        for (_, provider) in config.entries("providers") {
+            let issuer = provider.text("issuer").unwrap_or_default();
+            for copy in provider.items("claim_to_headers") {
+                let (header, claim) = (copy.text("header_name"), copy.text("claim_name"));
+                if let Some((header, claim)) = header.zip(claim).filter(|_| self.matters(header)) {
+                    copied_to.insert(header.to_ascii_lowercase());
+                    let login = format!("{issuer} {claim}");
+                    self.writers.logins.insert(login.clone(), login);
+                }
+            }
+        }
+        self.writers.settings.extend(copied_to.iter().map(|to| format!("a claim in {to}").into()));
+    }
+
+    fn add_values(&mut self, config: &Node<'_>) {
+        for mutation in config.items("mutations.request_mutations").iter().rev() {
+            if self.matters(mutation.text("append.header.key")) {
+                self.add_code(mutation.text("append.header.value").unwrap_or_default());
+            }
+        }
+    }
+
+    fn add_api_keys(&mut self, config: &Node<'_>, own: Option<&Node<'_>>) {
+        let setting = |field: &str| own.and_then(|own| own.get(field)).or(config.get(field));
+        if !self.matters(setting("forwarding").and_then(|to| to.text("header"))) {
+            return;
+        }
+
+        self.writers.settings.push("API keys".into());
+        for credential in setting("credentials").iter().flat_map(Node::list) {
+            let Some((key, client)) = credential.text("key").zip(credential.text("client")) else {
+                continue;
+            };
+            if client == REDACTED {
+                let gap = "the names of API keys, which a running Envoy hides. Compare its file";
+                self.writers.unseen.insert(gap.to_owned());
+            } else {
+                self.writers.logins.insert(key.to_owned(), client.to_owned());
+            }
+        }
+    }
+}
+
+/// The scripts that a Lua filter may run. A route's settings, `own`, can replace the default one.
+/// If the route is not known, it may choose any.
+fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>, is_route_known: bool) -> Vec<Script<'a>> {
+    let read = |source: Node<'a>| {
+        let elsewhere = || CODE_ELSEWHERE.iter().find_map(|field| source.text(field));
+        source
+            .text("inline_string")
+            .map(Script::Code)
+            .or_else(|| elsewhere().map(Script::Elsewhere))
+    };
+    let named = config.entries("source_codes").into_iter();
+
+    if let Some(source) = own.and_then(|own| own.get("source_code")) {
+        return read(source).into_iter().collect();
+    }
+    if let Some(chosen) = own.and_then(|own| own.text("name")) {
+        return named
+            .filter(|(name, _)| *name == chosen)
+            .filter_map(|(_, code)| read(code))
+            .collect();
+    }
+
+    let default = config.get("default_source_code").and_then(read);
+    let mut scripts = Vec::from_iter(default.or(config.text("inline_code").map(Script::Code)));
+    if !is_route_known {
+        // A dump lists them in any order.
+        scripts.extend(BTreeMap::from_iter(named).into_values().filter_map(read));
+    }
+    scripts
+}
+
+/// What a script gets from its route with `filterContext()` and `metadata()`.
+fn script_parameters(
+    filter: &Filter<'_>,
+    route: Option<&Route<'_>>,
+    own: Option<&Node<'_>>,
+) -> Vec<Value> {
+    let context = own.and_then(|own| own.get("filter_context"));
+    let all_metadata = route.map(|route| route.node.entries("metadata.filter_metadata"));
+    let all_metadata = BTreeMap::from_iter(all_metadata.unwrap_or_default());
+    let metadata = all_metadata.get(filter.name()).or(all_metadata.get("envoy.filters.http.lua"));
+    context.iter().chain(metadata).map(|values| with_floats(values.value())).collect()
+}
+
+/// `value` with each number as a float. A dump prints `2.0` as `2`.
+fn with_floats(value: &Value) -> Value {
+    match value {
+        Value::Number(number) => number.as_f64().into(),
+        Value::Array(items) => items.iter().map(with_floats).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, field)| (name.clone(), with_floats(field))).collect()
+        }
+        Value::Null | Value::Bool(_) | Value::String(_) => value.clone(),
+    }
+}
+
+/// The strings within `value` that have the header's name.
+fn mentions<'a>(value: &'a Value, header: &str) -> BTreeSet<&'a str> {
+    let mut texts = Vec::new();
+    collect(value, &mut texts);
+    texts.into_iter().filter(|text| names(text, header)).collect()
+}
+
+/// Whether Lua code calls one of [`LOADS`]. A word such as `payload(` or `required` is no such call.
+fn loads_code(code: &str) -> bool {
+    LOADS.iter().flat_map(|function| code.match_indices(function)).any(|(at, function)| {
+        let (before, after) = (&code[..at], &code[at + function.len()..]);
+        !before.ends_with(|last: char| last.is_alphanumeric() || last == '_')
+            && after.trim_start().starts_with(['(', '"', '\''])
+    })
+}
