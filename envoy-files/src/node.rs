@@ -246,7 +246,7 @@ fn milliseconds(value: &Value) -> Option<u64> {
     seconds.checked_mul(1_000)?.checked_add(thousandths)
 }
 
-fn snake_case(name: &str) -> String {
+pub(crate) fn snake_case(name: &str) -> String {
     let mut snake = String::new();
     for letter in name.chars() {
         if letter.is_ascii_uppercase() {

@@ -126,6 +126,8 @@ struct FindingsJson<'a> {
     errors: usize,
     warnings: usize,
     notes: usize,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    not_compared: Vec<&'a String>,
     #[serde(flatten)]
     routes: &'a RouteList,
 }
@@ -171,6 +173,7 @@ pub fn json(findings: &Findings) -> String {
         errors: findings.count(Severity::Error),
         warnings: findings.count(Severity::Warning),
         notes: findings.count(Severity::Note),
+        not_compared: findings.not_compared.iter().collect(),
         routes: &findings.routes,
     })
 }

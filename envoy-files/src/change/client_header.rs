@@ -20,16 +20,10 @@ pub(super) fn check(report: &mut Report<'_>) {
             continue;
         }
 
-        let pairs = match writers_before_and_after(old, new, header) {
-            Ok(pairs) => pairs,
-            Err(reason) => {
-                let gap = format!("the filters that set `{header}`, because {reason}");
-                report.found.not_compared.insert(gap);
-                continue;
-            }
-        };
+        let gaps = &mut report.found.not_compared;
+        let pairs = writers_before_and_after(old, new, header, gaps);
         let unseen = pairs.iter().flatten().flat_map(|writers| &writers.unseen);
-        report.found.not_compared.extend(unseen.cloned());
+        gaps.extend(unseen.cloned());
 
         if pairs.iter().any(|[before, after]| after.renames(before)) {
             let what = format!(
@@ -59,36 +53,44 @@ fn rules_with<'a>(version: &'a Version<'_>, header: &str) -> Vec<&'a Rule> {
     version.config.rules.iter().filter(|rule| uses(rule, header)).collect()
 }
 
-/// What has written `header` for each kind of request, and what writes it now. `Err` says why that
-/// is not known.
+/// What has written `header` for each kind of request, and what writes it now. Adds to `gaps` what
+/// the documents lack.
 fn writers_before_and_after<'a>(
     old: &'a Version<'a>,
     new: &'a Version<'a>,
     header: &str,
-) -> Result<Vec<[Writers; 2]>, &'static str> {
+    gaps: &mut BTreeSet<String>,
+) -> Vec<[Writers; 2]> {
     let (Some(old_guard), Some(new_guard)) = (&old.guard, &new.guard) else {
-        return Err("`--envoy` and `--against` must both have Envoy's configuration for that");
+        gaps.insert(format!(
+            "the filters that set `{header}`. Pass Envoy's new file as `--envoy`, and its old file \
+             as `--against`"
+        ));
+        return Vec::new();
     };
 
     let (before, after) = (on_routes(old, old_guard, header), on_routes(new, new_guard, header));
-    match (&before[..], &after[..]) {
-        ([], _) | (_, []) => {
-            Ok(vec![[old_guard, new_guard].map(|guard| Writers::of(guard, None, header))])
-        }
-        ([before], [after]) => Ok(vec![[before.clone(), after.clone()]]),
-        // The routes differ, so it matters which one a request takes.
-        _ => {
-            let routes = requests::routes_before_and_after(old, new, |rule| uses(rule, header));
-            let pairs =
-                routes.ok_or("the routes are too complex")?.into_iter().map(|[from, to]| {
-                    [
-                        Writers::of(old_guard, Some(from), header),
-                        Writers::of(new_guard, Some(to), header),
-                    ]
-                });
-            Ok(pairs.collect())
-        }
+    if before.is_empty() || after.is_empty() {
+        gaps.insert("the filters' settings on routes, because a document lacks the routes".into());
+        return vec![[old_guard, new_guard].map(|guard| Writers::of(guard, None, header))];
     }
+
+    // If the routes differ, it matters which one a request takes.
+    if before.len() > 1 || after.len() > 1 {
+        let routes = requests::routes_before_and_after(old, new, |rule| uses(rule, header));
+        if let Some(routes) = routes {
+            let read = |guard, route| Writers::of(guard, Some(route), header);
+            return routes
+                .iter()
+                .map(|[from, to]| [read(old_guard, from), read(new_guard, to)])
+                .collect();
+        }
+        gaps.insert("which route a request takes, because the routes are too complex".into());
+    }
+
+    // Pair them in the order of their routes. One without a partner counts as changed.
+    let nth = |all: &[Writers], at: usize| all.get(at).cloned().unwrap_or_default();
+    (0..before.len().max(after.len())).map(|at| [nth(&before, at), nth(&after, at)]).collect()
 }
 
 /// The distinct writers on the routes of the rules that use `header`. Empty if the document does

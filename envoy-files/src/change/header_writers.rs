@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::checks::{collect, may_use_header, names};
+use crate::checks::{collect, computes_names, may_use_header, names};
 use crate::node::Node;
 use crate::read::{Filter, Guard, Route, plain_code};
 
@@ -24,10 +24,10 @@ const READS: [&str; 3] = [":get(\"", "%req(", "%request_header("];
 /// What decides a header's value for some requests.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Writers {
-    /// Kinds of filters, scripts and values. Any difference may rename clients.
+    /// Kinds of filters, scripts, claims and values. Any difference may rename clients.
     settings: Vec<Value>,
-    /// The client of each API key, and the claim of each issuer. These lists may grow and shrink.
-    logins: BTreeMap<String, String>,
+    /// The client of each API key. This list may grow and shrink.
+    api_keys: BTreeMap<String, String>,
     /// What may decide the value too, but is not in the document.
     pub(super) unseen: BTreeSet<String>,
 }
@@ -62,13 +62,13 @@ impl Writers {
 
     /// Whether a caller may get another name than `old` has given it.
     pub(super) fn renames(&self, old: &Self) -> bool {
-        let has_new_name = |(login, name)| self.logins.get(login).is_some_and(|new| new != name);
+        let has_new_name = |(key, name)| self.api_keys.get(key).is_some_and(|new| new != name);
         // A client may get a new API key and a new name at once.
         let [old_names, new_names] =
-            [old, self].map(|all| BTreeSet::from_iter(all.logins.values()));
+            [old, self].map(|all| BTreeSet::from_iter(all.api_keys.values()));
         let is_replaced = !old_names.is_subset(&new_names) && !new_names.is_subset(&old_names);
 
-        self.settings != old.settings || old.logins.iter().any(has_new_name) || is_replaced
+        self.settings != old.settings || old.api_keys.iter().any(has_new_name) || is_replaced
     }
 }
 
@@ -76,7 +76,10 @@ impl Writers {
 
 impl Reader<'_> {
     fn read(&mut self, filter: &Filter<'_>, route: Option<&Route<'_>>) {
-        let Some(config) = filter.config() else { return self.add_opaque(filter) };
+        let Some(config) = filter.config() else {
+            self.writers.unseen.insert(opaque(filter, self.header));
+            return;
+        };
         // Envoy's `FilterConfig` can wrap a route's settings.
         let own = route.and_then(|route| route.per_filter(filter.name()));
         let own = own.map(|own| own.get("config").unwrap_or(own));
@@ -91,16 +94,12 @@ impl Reader<'_> {
             "JwtAuthentication" => self.add_claims(&config),
             "HeaderMutation" => [config].iter().chain(&own).for_each(|list| self.add_values(list)),
             "ApiKeyAuth" => self.add_api_keys(&config, own.as_ref()),
-            "BasicAuth" if self.matters(config.text("forward_username_header")) => {
-                self.writers.settings.push(filter.kind.into());
-            }
-            kind if may_use_header(kind, &config, own.as_ref(), self.header) => {
-                self.add_opaque(filter);
-                for text in mentions(config.value(), self.header) {
-                    self.writers.settings.extend([kind, text].map(Value::from));
+            "BasicAuth" => {
+                if self.matters(config.text("forward_username_header")) {
+                    self.writers.settings.push(filter.kind.into());
                 }
             }
-            _ => {}
+            _ => self.add_other(filter, &config, own.as_ref()),
         }
     }
 
@@ -110,9 +109,15 @@ impl Reader<'_> {
         name.is_some_and(|name| name == self.header || self.inputs.contains(&name))
     }
 
-    fn add_opaque(&mut self, filter: &Filter<'_>) {
-        let gap = format!("what the filter `{}` may write into `{}`", filter.name(), self.header);
-        self.writers.unseen.insert(gap);
+    /// Adds a filter that gets its values from a service, or that we do not know.
+    fn add_other(&mut self, filter: &Filter<'_>, config: &Node<'_>, own: Option<&Node<'_>>) {
+        let headers = self.inputs.iter().map(String::as_str).chain([self.header]);
+        for header in headers.filter(|header| may_use_header(filter.kind, config, own, header)) {
+            self.writers.unseen.insert(opaque(filter, self.header));
+            for text in mentions(config.value(), header) {
+                self.writers.settings.extend([filter.kind, text].map(Value::from));
+            }
+        }
     }
 
     /// Adds a script or a header's value, and the headers that it reads.
@@ -121,17 +126,24 @@ impl Reader<'_> {
 
         let code = plain_code(code);
         for rest in READS.iter().flat_map(|start| code.split(start).skip(1)) {
-            self.inputs.extend(rest.split(['"', ')']).next().map(str::to_owned));
+            // `%REQ(x-a?x-b):8%` reads `x-b` if `x-a` is missing.
+            let headers = rest.split(['"', ')']).next().unwrap_or_default();
+            self.inputs.extend(headers.split('?').map(str::to_owned));
         }
     }
 
     fn add_script(&mut self, script: &Script<'_>, parameters: &[Value]) {
         let (code, is_partial) = match *script {
-            Script::Code(code) => (code, loads_code(code)),
+            Script::Code(code) => (code, calls_loader(code)),
             Script::Elsewhere(place) => (place, true),
         };
         if is_partial {
             self.writers.unseen.insert("Lua code in other files".to_owned());
+        }
+
+        let is_indirect = code.contains("envoy_on_request") && computes_names(code);
+        if is_indirect {
+            self.writers.unseen.insert("the headers whose names a script computes".to_owned());
         }
 
         let plain = plain_code(code);
@@ -140,32 +152,37 @@ impl Reader<'_> {
         };
         let is_named = names(code, self.header)
             || parameters.iter().any(|values| !mentions(values, self.header).is_empty());
-        if is_partial || is_named || self.inputs.iter().any(writes) {
+        if is_partial || is_indirect || is_named || self.inputs.iter().any(writes) {
             self.add_code(code);
             self.writers.settings.extend_from_slice(parameters);
         }
     }
 
     fn add_claims(&mut self, config: &Node<'_>) {
-        let mut copied_to = BTreeSet::new();
-        for (_, provider) in config.entries("providers") {
+        let mut claims = BTreeSet::new();
+        for (name, provider) in config.entries("providers") {
             let issuer = provider.text("issuer").unwrap_or_default();
             for copy in provider.items("claim_to_headers") {
-                let (header, claim) = (copy.text("header_name"), copy.text("claim_name"));
-                if let Some((header, claim)) = header.zip(claim).filter(|_| self.matters(header)) {
-                    copied_to.insert(header.to_ascii_lowercase());
-                    let login = format!("{issuer} {claim}");
-                    self.writers.logins.insert(login.clone(), login);
+                if let Some(header) = copy.text("header_name")
+                    && self.matters(Some(header))
+                {
+                    let claim = copy.text("claim_name").unwrap_or_default();
+                    claims
+                        .insert(format!("{name} {issuer} {claim} {}", header.to_ascii_lowercase()));
                 }
             }
         }
-        self.writers.settings.extend(copied_to.iter().map(|to| format!("a claim in {to}").into()));
+        self.writers.settings.extend(claims.into_iter().map(Value::from));
     }
 
     fn add_values(&mut self, config: &Node<'_>) {
         for mutation in config.items("mutations.request_mutations").iter().rev() {
             if self.matters(mutation.text("append.header.key")) {
                 self.add_code(mutation.text("append.header.value").unwrap_or_default());
+                // A dump leaves out the default.
+                let action = mutation.variant("append.append_action");
+                let action = action.filter(|action| action != "APPEND_IF_EXISTS_OR_ADD");
+                self.writers.settings.push(action.into());
             }
         }
     }
@@ -182,13 +199,17 @@ impl Reader<'_> {
                 continue;
             };
             if client == REDACTED {
-                let gap = "the names of API keys, which a running Envoy hides. Compare its file";
+                let gap = "the clients of API keys, which a running Envoy hides. Pass Envoy's file";
                 self.writers.unseen.insert(gap.to_owned());
             } else {
-                self.writers.logins.insert(key.to_owned(), client.to_owned());
+                self.writers.api_keys.insert(key.to_owned(), client.to_owned());
             }
         }
     }
+}
+
+fn opaque(filter: &Filter<'_>, header: &str) -> String {
+    format!("what the filter `{}` may contribute to `{header}`", filter.name())
 }
 
 /// The scripts that a Lua filter may run. A route's settings, `own`, can replace the default one.
@@ -232,18 +253,23 @@ fn script_parameters(
     let all_metadata = route.map(|route| route.node.entries("metadata.filter_metadata"));
     let all_metadata = BTreeMap::from_iter(all_metadata.unwrap_or_default());
     let metadata = all_metadata.get(filter.name()).or(all_metadata.get("envoy.filters.http.lua"));
-    context.iter().chain(metadata).map(|values| with_floats(values.value())).collect()
+    context.iter().chain(metadata).map(|values| with_plain_numbers(values.value())).collect()
 }
 
-/// `value` with each number as a float. A dump prints `2.0` as `2`.
-fn with_floats(value: &Value) -> Value {
+/// `value` with each number as a float. A dump has JSON's `2.0` as `2`, and YAML's as the text
+/// `"2.0"`.
+fn with_plain_numbers(value: &Value) -> Value {
     match value {
         Value::Number(number) => number.as_f64().into(),
-        Value::Array(items) => items.iter().map(with_floats).collect(),
+        Value::Array(items) => items.iter().map(with_plain_numbers).collect(),
         Value::Object(fields) => {
-            fields.iter().map(|(name, field)| (name.clone(), with_floats(field))).collect()
+            fields.iter().map(|(name, field)| (name.clone(), with_plain_numbers(field))).collect()
         }
-        Value::Null | Value::Bool(_) | Value::String(_) => value.clone(),
+        Value::String(text) => match text.parse::<f64>() {
+            Ok(number) if text.contains('.') => number.into(),
+            Ok(_) | Err(_) => value.clone(),
+        },
+        Value::Null | Value::Bool(_) => value.clone(),
     }
 }
 
@@ -254,11 +280,12 @@ fn mentions<'a>(value: &'a Value, header: &str) -> BTreeSet<&'a str> {
     texts.into_iter().filter(|text| names(text, header)).collect()
 }
 
-/// Whether Lua code calls one of [`LOADS`]. A word such as `payload(` or `required` is no such call.
-fn loads_code(code: &str) -> bool {
+/// Whether Lua code calls one of [`LOADS`], also as in `pcall(require, name)`.
+/// A word such as `payload(` or `required` is no such call.
+fn calls_loader(code: &str) -> bool {
     LOADS.iter().flat_map(|function| code.match_indices(function)).any(|(at, function)| {
         let (before, after) = (&code[..at], &code[at + function.len()..]);
         !before.ends_with(|last: char| last.is_alphanumeric() || last == '_')
-            && after.trim_start().starts_with(['(', '"', '\''])
+            && after.trim_start().starts_with(['(', '"', '\'', ','])
     })
 }

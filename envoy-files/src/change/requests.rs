@@ -12,7 +12,7 @@ use latchkey_core::config::{Config, Host, Match, Rule, Target};
 
 use super::parts::{self, Renamed, Values};
 use super::{Lint, Report, Version};
-use crate::read::{Choice, Handling, Route, Routing, examples, handling, handlings};
+use crate::read::{Choice, Handling, Overlap, Route, Routing, examples, handling, handlings};
 
 /// Stands for the hosts that no rule and no route names.
 const OTHER_HOST: &str = "";
@@ -111,19 +111,30 @@ pub(super) fn routes_before_and_after<'a>(
 ) -> Option<Vec<[&'a Route<'a>; 2]>> {
     let routings = [Some(old.routing.as_ref()?), Some(new.routing.as_ref()?)];
 
+    let rules: Vec<_> = old.config.rules.iter().filter(|rule| counts(rule)).collect();
+    let may_be_guarded = |route: &Choice<'_>| {
+        let has_rules_path = |rule: &&Rule| route.matcher.overlap_with_paths(rule) != Overlap::None;
+        route.rule.is_some() || rules.iter().any(has_rules_path)
+    };
+
     let mut pairs = BTreeMap::new();
-    for_each_request([&old.config, &new.config], routings, |request, [before, after]| {
-        let handlings = request.handlings(&old.config, before);
-        if handlings.iter().filter_map(|handling| handling.rule(&old.config)).any(&counts)
-            && let (Some(from), Some(to)) = (request.route(before), request.route(after))
-            && from.route.forwards()
-            && to.route.forwards()
-        {
-            let pair = [&from.route, &to.route];
-            pairs.insert(pair.map(|route| route.node.path()), pair);
-        }
-        Some(())
-    })?;
+    for_each_request(
+        [&old.config, &new.config],
+        routings,
+        may_be_guarded,
+        |request, [before, after]| {
+            let handlings = request.handlings(&old.config, before);
+            if handlings.iter().filter_map(|handling| handling.rule(&old.config)).any(&counts)
+                && let (Some(from), Some(to)) = (request.route(before), request.route(after))
+                && from.route.forwards()
+                && to.route.forwards()
+            {
+                let pair = [&from.route, &to.route];
+                pairs.insert(pair.map(|route| route.node.path()), pair);
+            }
+            Some(())
+        },
+    )?;
     Some(pairs.into_values().collect())
 }
 
@@ -150,23 +161,28 @@ fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
 /// Tries each kind of host, path and method on both sides. `None` if there are too many kinds.
 fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Option<Examples> {
     let mut examples = Examples::new();
-    for_each_request(configs, routings, |request, routes| {
-        request.add_to(&mut examples, configs, routes)
-    })?;
+    for_each_request(
+        configs,
+        routings,
+        |_| true,
+        |request, routes| request.add_to(&mut examples, configs, routes),
+    )?;
     Some(examples)
 }
 
-/// Calls `visit` with each kind of request, and the routes that have its host and path. `None` if
-/// there are too many kinds, also for `visit`.
+/// Calls `visit` with each kind of request, and the routes that have its host and path. Only the
+/// routes for which `matters` is true tell kinds apart. `None` if there are too many kinds, also for
+/// `visit`.
 fn for_each_request<'a>(
     configs: [&Config; 2],
     routings: [Option<&'a Routing<'a>>; 2],
+    matters: impl Fn(&Choice<'_>) -> bool,
     mut visit: impl FnMut(&Request<'_>, &[Vec<&'a Choice<'a>>; 2]) -> Option<()>,
 ) -> Option<()> {
     let matches: Vec<&Match> =
         configs.into_iter().flat_map(|config| &config.rules).map(|rule| &rule.matches).collect();
-    let choices: Vec<&Choice<'_>> =
-        routings.into_iter().flatten().flat_map(|routing| &routing.choices).collect();
+    let all_choices = routings.into_iter().flatten().flat_map(|routing| &routing.choices);
+    let choices: Vec<&Choice<'_>> = all_choices.filter(|route| matters(route)).collect();
     let paths = example_paths(&matches, &choices)?;
     let methods = post_first(matches.iter().flat_map(|of_rule| &of_rule.methods));
     let hosts = example_hosts(&matches, &choices);

@@ -4,8 +4,10 @@
 use latchkey_core::config::{Config, NO_RULE, OnUnmatched, Rule, Target};
 use latchkey_core::http::condition::Condition;
 use regex_lite::Regex;
+use serde_json::Value;
 
 use super::{Gateway, Guard, Matcher, Route, VirtualHosts};
+use crate::node::snake_case;
 
 /// The routes of a filter's listener.
 pub(crate) struct Routing<'a> {
@@ -53,7 +55,7 @@ impl<'a> Choice<'a> {
         let path = matcher.path_regex();
         let is_conditional = path.is_none() || matcher.has_conditions();
         let condition = match route.node.get("match") {
-            Some(matches) if is_conditional => Some(matches.value().to_string()),
+            Some(matches) if is_conditional => Some(as_in_dump(matches.value()).to_string()),
             Some(_) | None => None,
         };
 
@@ -70,6 +72,22 @@ impl<'a> Choice<'a> {
     pub(crate) fn takes(&self, method: &str, condition: Option<&str>) -> bool {
         self.matcher.has_method(method)
             && (self.condition.is_none() || self.condition.as_deref() == condition)
+    }
+}
+
+/// A route's `match` as Envoy's dump has it: in snake case, and without these defaults.
+fn as_in_dump(value: &Value) -> Value {
+    const FALSE_BY_DEFAULT: [&str; 3] =
+        ["invert_match", "ignore_case", "treat_missing_header_as_empty"];
+
+    match value {
+        Value::Array(items) => items.iter().map(as_in_dump).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, field)| (snake_case(name), as_in_dump(field)))
+            .filter(|(name, field)| !(FALSE_BY_DEFAULT.contains(&name.as_str()) && *field == false))
+            .collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
     }
 }
 

@@ -122,7 +122,8 @@ fn a_script_counts_as_changed_wherever_the_file_chooses_its_code_or_parameters()
     let named = script("x-client-id", "id");
     let of_filter = |source: Value| with_script(&source, &Value::Null);
     let of_route = |own: Value| with_script(&named, &own);
-    let edits: [&dyn Fn(&str) -> Bootstrap; 8] = [
+    let edits: [&dyn Fn(&str) -> Bootstrap; 9] = [
+        &|name| of_filter(script("x-' .. 'client-id", name)),
         &|name| of_filter(json!({ "filename": name })),
         &|name| of_filter(json!({ "inline_string": format!("require('{name}')") })),
         &|name| {
@@ -226,6 +227,63 @@ fn another_claim_or_value_for_the_clients_header_is_reported() {
     }
 }
 
+#[test]
+fn each_provider_has_its_own_claim() {
+    let [old, new] = ["azp", "sub"].map(|machines_claim| {
+        let provider = |claim| {
+            let copies = json!([{ "header_name": "x-client-id", "claim_name": claim }]);
+            json!({ "issuer": "https://login.example", "claim_to_headers": copies })
+        };
+        let providers = json!({ "people": provider("sub"), "machines": provider(machines_claim) });
+        with_filter(
+            "jwt_authn.v3.JwtAuthentication",
+            &json!({ "providers": providers }),
+            &Value::Null,
+        )
+    });
+    assert!(is_reported(&old, &new) && is_reported(&new, &old));
+}
+
+#[test]
+fn a_mutation_changes_with_its_action_and_with_each_header_that_it_reads() {
+    let with = |action: Value, fallback: &str| {
+        let header = json!({ "key": "x-client-id", "value": "%REQ(x-org?x-user)%" });
+        let list = json!([
+            { "append": { "header": { "key": "x-user", "value": fallback } } },
+            { "append": { "header": header, "append_action": action } },
+        ]);
+        let settings = json!({ "mutations": { "request_mutations": list } });
+        with_filter("header_mutation.v3.HeaderMutation", &settings, &Value::Null)
+    };
+    let old = with(Value::Null, "a");
+
+    assert!(is_reported(&old, &with(json!("ADD_IF_ABSENT"), "a")));
+    assert!(is_reported(&old, &with(Value::Null, "b")));
+    assert!(!is_reported(&old, &with(json!("APPEND_IF_EXISTS_OR_ADD"), "a")));
+}
+
+#[test]
+fn a_file_equals_its_dump_although_envoy_spells_it_differently() {
+    let with_route = |header: Value, number: Value| {
+        let mut envoy = with_script(&script("x-client-id", "id"), &Value::Null);
+        let mut route = envoy.manager(0, "route_config.virtual_hosts.0.routes.0").clone();
+        route["match"]["headers"] = json!([header]);
+        let own = json!({ "name": "login", "filter_context": { "a": number } });
+        route["typed_per_filter_config"] = json!({ "ask": own });
+        let routes = envoy.manager(0, "route_config.virtual_hosts.0.routes");
+        routes.as_array_mut().unwrap().insert(0, route);
+        envoy
+    };
+    let written =
+        json!({ "name": "x-app", "stringMatch": { "exact": "a" }, "invert_match": false });
+    let file = with_route(written, json!(2.0));
+    let dumped = |app| json!({ "name": "x-app", "string_match": { "exact": app } });
+
+    assert!(!is_reported(&with_route(dumped("a"), json!(2)), &file));
+    assert!(!is_reported(&with_route(dumped("a"), json!("2.0")), &file));
+    assert!(is_reported(&with_route(dumped("b"), json!(2)), &file));
+}
+
 fn with_keys(keys: &[(&str, &str)]) -> Bootstrap {
     let list: Vec<_> =
         keys.iter().map(|(key, client)| json!({ "key": key, "client": client })).collect();
@@ -305,14 +363,29 @@ fn the_verdict_lists_what_it_could_not_compare() {
     let file = with_script(&json!({ "filename": "a.lua" }), &Value::Null).0;
     let service =
         with_filter("ext_authz.v3.ExtAuthz", &json!({ "grpc_service": {} }), &Value::Null).0;
+    let reading = |name| {
+        with_script(&script("x-client-id", &format!("r:headers():get({name})")), &Value::Null)
+    };
+    let computing = reading("USER").0;
+
+    let mut authz = filter("authz", "ext_authz.v3.ExtAuthz");
+    let upstream = json!({ "allowed_upstream_headers": { "patterns": [{ "exact": "x-user" }] } });
+    authz["typed_config"]["http_service"] = json!({ "authorization_response": upstream });
+    let mut through_script = reading("'x-user'");
+    through_script.filters(0).insert(0, authz);
+    let through_script = through_script.0;
+
     for (old, new, gap) in [
-        (&dump, &keys, "the names of API keys"),
+        (&dump, &keys, "the clients of API keys"),
         (&file, &file, "Lua code in other files"),
-        (&service, &service, "what the filter `ask` may write"),
+        (&service, &service, "what the filter `ask` may contribute"),
+        (&computing, &computing, "the headers whose names a script computes"),
+        (&through_script, &through_script, "what the filter `authz` may contribute"),
         (&config(""), &config(""), "the filters that set `x-a`"),
     ] {
-        let text = human(&compare(old, new));
-        assert!(text.contains(&format!("Not compared: {gap}")), "{text}");
+        let found = compare(old, new);
+        assert!(human(&found).contains(&format!("Not compared: {gap}")), "{}", human(&found));
+        assert!(latchkey_envoy_files::json(&found).contains(gap), "{gap}");
     }
     assert!(!human(&compare(&keys, &keys)).contains("Not compared"));
 }

@@ -15,7 +15,7 @@ mod tokens;
 
 use latchkey_core::config::{ClientName, Rule};
 
-pub(crate) use self::opaque::{collect, names};
+pub(crate) use self::opaque::{collect, computes_names, names};
 pub(crate) use self::proxy::SET_BY;
 use self::proxy::proxy_that_sets;
 pub(super) use self::sources::Sources;

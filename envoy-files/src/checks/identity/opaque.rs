@@ -27,8 +27,11 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
             let Some(scripts) = scripts(config, own) else { return false };
             // A script matters only if it handles requests, or loads code that may. It then may use
             // the header if the configuration names it, or if the script computes headers' names.
-            let acts = |code: &&str| code.contains("envoy_on_request") || loads_code(code);
-            !scripts.into_iter().filter(acts).any(|code| is_named || is_indirect(code))
+            let acts = |code: &&str| code.contains("envoy_on_request") || may_load_code(code);
+            !scripts
+                .into_iter()
+                .filter(acts)
+                .any(|code| is_named || may_load_code(code) || computes_names(code))
         }
         "ExtAuthz" => {
             let has_own_service = own.is_some_and(replaces_service);
@@ -121,12 +124,13 @@ fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>
     (!scripts.is_empty()).then_some(scripts)
 }
 
-fn loads_code(code: &str) -> bool {
+/// Errs towards true, because a wrong false would give an error for a file that is right.
+fn may_load_code(code: &str) -> bool {
     LUA_LOADERS.iter().any(|marker| code.contains(marker))
 }
 
 /// Whether a script may use a header whose name it computes.
-fn is_indirect(code: &str) -> bool {
+pub(crate) fn computes_names(code: &str) -> bool {
     let code = code.replace(char::is_whitespace, "").replace('\'', "\"");
     // `:get("x-user")` has a fixed name, while `:get(name)` and `:get("x-" .. id)` compute one.
     let starts_with_literal = |arguments: &str| {
@@ -134,9 +138,7 @@ fn is_indirect(code: &str) -> bool {
         rest.is_some_and(|(_, rest)| rest.starts_with([',', ')']))
     };
     let iterates = code.contains("pairs(");
-    iterates
-        || loads_code(&code)
-        || LUA_BY_NAME.iter().any(|call| !code.split(call).skip(1).all(starts_with_literal))
+    iterates || LUA_BY_NAME.iter().any(|call| !code.split(call).skip(1).all(starts_with_literal))
 }
 
 /// Whether the header's name is a whole word of the text.
