@@ -71,7 +71,9 @@ fn writers_before_and_after<'a>(
 
     let (before, after) = (on_routes(old, old_guard, header), on_routes(new, new_guard, header));
     if before.is_empty() || after.is_empty() {
-        gaps.insert("the filters' settings on routes, because a document lacks the routes".into());
+        gaps.insert(
+            "the filters' settings on routes, because a document has no route for the rule".into(),
+        );
         return vec![[old_guard, new_guard].map(|guard| Writers::of(guard, None, header))];
     }
 

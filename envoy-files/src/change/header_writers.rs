@@ -88,7 +88,7 @@ impl Reader<'_> {
             "Lua" => {
                 let parameters = script_parameters(filter, route, own.as_ref());
                 for script in scripts(&config, own.as_ref(), route.is_some()) {
-                    self.add_script(&script, &parameters);
+                    self.add_script(filter, &script, &parameters);
                 }
             }
             "JwtAuthentication" => self.add_claims(&config),
@@ -132,7 +132,7 @@ impl Reader<'_> {
         }
     }
 
-    fn add_script(&mut self, script: &Script<'_>, parameters: &[Value]) {
+    fn add_script(&mut self, filter: &Filter<'_>, script: &Script<'_>, parameters: &[Value]) {
         let (code, is_partial) = match *script {
             Script::Code(code) => (code, calls_loader(code)),
             Script::Elsewhere(place) => (place, true),
@@ -141,9 +141,13 @@ impl Reader<'_> {
             self.writers.unseen.insert("Lua code in other files".to_owned());
         }
 
-        let is_indirect = code.contains("envoy_on_request") && computes_names(code);
-        if is_indirect {
-            self.writers.unseen.insert("the headers whose names a script computes".to_owned());
+        let has_computed_names = code.contains("envoy_on_request") && computes_names(code);
+        if has_computed_names {
+            let gap = format!(
+                "the headers whose names the filter `{}` computes. Write these names as literals",
+                filter.name()
+            );
+            self.writers.unseen.insert(gap);
         }
 
         let plain = plain_code(code);
@@ -152,7 +156,7 @@ impl Reader<'_> {
         };
         let is_named = names(code, self.header)
             || parameters.iter().any(|values| !mentions(values, self.header).is_empty());
-        if is_partial || is_indirect || is_named || self.inputs.iter().any(writes) {
+        if is_partial || has_computed_names || is_named || self.inputs.iter().any(writes) {
             self.add_code(code);
             self.writers.settings.extend_from_slice(parameters);
         }
@@ -177,6 +181,9 @@ impl Reader<'_> {
 
     fn add_values(&mut self, config: &Node<'_>) {
         for mutation in config.items("mutations.request_mutations").iter().rev() {
+            if self.matters(mutation.text("remove")) {
+                self.writers.settings.push("a removal".into());
+            }
             if self.matters(mutation.text("append.header.key")) {
                 self.add_code(mutation.text("append.header.value").unwrap_or_default());
                 // A dump leaves out the default.
@@ -253,23 +260,20 @@ fn script_parameters(
     let all_metadata = route.map(|route| route.node.entries("metadata.filter_metadata"));
     let all_metadata = BTreeMap::from_iter(all_metadata.unwrap_or_default());
     let metadata = all_metadata.get(filter.name()).or(all_metadata.get("envoy.filters.http.lua"));
-    context.iter().chain(metadata).map(|values| with_plain_numbers(values.value())).collect()
+    context.iter().chain(metadata).map(|values| with_numbers_as_text(values.value())).collect()
 }
 
-/// `value` with each number as a float. A dump has JSON's `2.0` as `2`, and YAML's as the text
-/// `"2.0"`.
-fn with_plain_numbers(value: &Value) -> Value {
+/// `value` with each number as a text such as `"2.0"`. A dump has YAML's `2.0` in that form, and
+/// JSON's as `2`.
+fn with_numbers_as_text(value: &Value) -> Value {
     match value {
-        Value::Number(number) => number.as_f64().into(),
-        Value::Array(items) => items.iter().map(with_plain_numbers).collect(),
+        Value::Number(number) if number.is_f64() => number.to_string().into(),
+        Value::Number(number) => format!("{number}.0").into(),
+        Value::Array(items) => items.iter().map(with_numbers_as_text).collect(),
         Value::Object(fields) => {
-            fields.iter().map(|(name, field)| (name.clone(), with_plain_numbers(field))).collect()
+            fields.iter().map(|(name, field)| (name.clone(), with_numbers_as_text(field))).collect()
         }
-        Value::String(text) => match text.parse::<f64>() {
-            Ok(number) if text.contains('.') => number.into(),
-            Ok(_) | Err(_) => value.clone(),
-        },
-        Value::Null | Value::Bool(_) => value.clone(),
+        Value::Null | Value::Bool(_) | Value::String(_) => value.clone(),
     }
 }
 
@@ -285,7 +289,7 @@ fn mentions<'a>(value: &'a Value, header: &str) -> BTreeSet<&'a str> {
 fn calls_loader(code: &str) -> bool {
     LOADS.iter().flat_map(|function| code.match_indices(function)).any(|(at, function)| {
         let (before, after) = (&code[..at], &code[at + function.len()..]);
-        !before.ends_with(|last: char| last.is_alphanumeric() || last == '_')
-            && after.trim_start().starts_with(['(', '"', '\'', ','])
+        let is_word = !before.ends_with(|last: char| last.is_alphanumeric() || last == '_');
+        is_word && (before.ends_with("pcall(") || after.trim_start().starts_with(['(', '"', '\'']))
     })
 }

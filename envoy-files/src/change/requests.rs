@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use latchkey_core::config::{Config, Host, Match, Rule, Target};
+use latchkey_core::config::{Config, Host, Match, NO_RULE, Rule, Target};
 
 use super::parts::{self, Renamed, Values};
 use super::{Lint, Report, Version};
@@ -112,29 +112,27 @@ pub(super) fn routes_before_and_after<'a>(
     let routings = [Some(old.routing.as_ref()?), Some(new.routing.as_ref()?)];
 
     let rules: Vec<_> = old.config.rules.iter().filter(|rule| counts(rule)).collect();
-    let may_be_guarded = |route: &Choice<'_>| {
+    // A route that names a rule can guard any path, unless an earlier route takes it.
+    let mut all_routes = routings.into_iter().flatten().flat_map(|routing| &routing.choices);
+    let is_rule_named = all_routes.any(|route| route.rule.is_some_and(|name| name != NO_RULE));
+    let matters = |route: &Choice<'_>| {
         let has_rules_path = |rule: &&Rule| route.matcher.overlap_with_paths(rule) != Overlap::None;
-        route.rule.is_some() || rules.iter().any(has_rules_path)
+        is_rule_named || rules.iter().any(has_rules_path)
     };
 
     let mut pairs = BTreeMap::new();
-    for_each_request(
-        [&old.config, &new.config],
-        routings,
-        may_be_guarded,
-        |request, [before, after]| {
-            let handlings = request.handlings(&old.config, before);
-            if handlings.iter().filter_map(|handling| handling.rule(&old.config)).any(&counts)
-                && let (Some(from), Some(to)) = (request.route(before), request.route(after))
-                && from.route.forwards()
-                && to.route.forwards()
-            {
-                let pair = [&from.route, &to.route];
-                pairs.insert(pair.map(|route| route.node.path()), pair);
-            }
-            Some(())
-        },
-    )?;
+    for_each_request([&old.config, &new.config], routings, matters, |request, [before, after]| {
+        let handlings = request.handlings(&old.config, before);
+        if handlings.iter().filter_map(|handling| handling.rule(&old.config)).any(&counts)
+            && let (Some(from), Some(to)) = (request.route(before), request.route(after))
+            && from.route.forwards()
+            && to.route.forwards()
+        {
+            let pair = [&from.route, &to.route];
+            pairs.insert(pair.map(|route| route.node.path()), pair);
+        }
+        Some(())
+    })?;
     Some(pairs.into_values().collect())
 }
 

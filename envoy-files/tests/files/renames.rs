@@ -148,6 +148,9 @@ fn a_script_counts_as_changed_wherever_the_file_chooses_its_code_or_parameters()
         assert!(!is_reported(&edit("id"), &edit("id")), "edit {at}");
     }
 
+    let with_version = |version| of_route(json!({ "filter_context": { "version": version } }));
+    assert!(is_reported(&with_version("1.1"), &with_version("1.10")));
+
     // The same code in another place.
     assert!(!is_reported(&of_route(Value::Null), &of_route(json!({ "name": "id" }))));
 }
@@ -185,11 +188,67 @@ fn a_change_of_routes_is_reported_only_if_guarded_requests_get_another_script() 
     assert!(!is_reported(&old, &with_domain));
 }
 
+/// Adds a first route with this `match`, and returns it.
+fn add_route<'a>(envoy: &'a mut Bootstrap, matches: &Value) -> &'a mut Value {
+    let routes = envoy.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap();
+    routes.insert(0, json!({ "match": matches, "route": routes[0]["route"] }));
+    &mut routes[0]
+}
+
+#[test]
+fn a_route_that_names_its_rule_is_compared_behind_an_unguarded_one() {
+    let [old, new] = ["login", "mail"].map(|field| {
+        let mut envoy = with_script(&script("x-client-id", "id"), &Value::Null);
+        envoy.rule(|rule| {
+            rule["name"] = json!("pay");
+            rule["match"] = json!({ "path_prefix": "/v1/" });
+        });
+
+        let route = add_route(&mut envoy, &json!({ "prefix": "/checkout/" }));
+        route["metadata"] = json!({ "filter_metadata": { "latchkey": { "rule": "pay" } } });
+        route["typed_per_filter_config"]["ask"]["source_code"] = script("x-client-id", field);
+        add_route(&mut envoy, &json!({ "safe_regex": { "regex": "/checkout/[a-z]{0,2}/?" } }));
+        envoy
+    });
+    assert!(is_reported(&old, &new));
+}
+
+#[test]
+fn scripts_are_still_compared_if_the_routes_are_too_complex() {
+    let [old, new] = ["login", "mail"].map(|field| {
+        let mut envoy = with_script(&script("x-client-id", "id"), &Value::Null);
+        // The search for example paths gives up on a class with a letter outside ASCII.
+        let route = add_route(&mut envoy, &json!({ "safe_regex": { "regex": "/.*[éè]" } }));
+        route["typed_per_filter_config"]["ask"]["source_code"] = script("x-client-id", field);
+        envoy
+    });
+
+    let found = latchkey_envoy_files::json(&compare(&old.0, &new.0));
+    assert!(found.contains(FILTER) && found.contains("the routes are too complex"), "{found}");
+}
+
+#[test]
+fn a_script_that_loads_other_code_may_set_the_clients_header() {
+    for loader in
+        ["load (read('login.lua'))()", "loadfile('login.lua')()", "pcall(require, 'login')"]
+    {
+        let code = format!("local login = {loader} function envoy_on_request(r) login(r) end");
+        let mut envoy = with_filter("lua.v3.Lua", &json!({ "inline_code": code }), &Value::Null);
+        envoy.rule(|rule| rule["client"] = json!({ "header": "x-login" }));
+
+        assert_eq!(envoy.ids(), ["client-unproven"], "{loader}");
+        assert!(
+            human(&compare(&envoy.0, &envoy.0)).contains("Lua code in other files"),
+            "{loader}"
+        );
+    }
+}
+
 #[test]
 fn words_in_a_script_that_only_look_like_a_loader_are_no_reason_for_a_note() {
     let [old, new] = ["1", "2"].map(|number| {
         with_script(
-            &script("x-other", &format!("payload({number}) --[[ required ]]")),
+            &script("x-other", &format!("payload({number}) --[[ required under load, too ]]")),
             &Value::Null,
         )
     });
@@ -205,6 +264,8 @@ fn only_the_filters_are_compared_if_one_document_lacks_its_routes() {
         remove(manager, "route_config");
         manager["rds"] = json!({ "route_config_name": "api", "config_source": { "ads": {} } });
         assert_eq!(is_reported(&with_file("a.lua"), &without_routes), expected, "{name}");
+        let found = latchkey_envoy_files::json(&compare(&with_file("a.lua").0, &without_routes.0));
+        assert!(found.contains("has no route for the rule"), "{found}");
     }
 }
 
@@ -260,6 +321,11 @@ fn a_mutation_changes_with_its_action_and_with_each_header_that_it_reads() {
     assert!(is_reported(&old, &with(json!("ADD_IF_ABSENT"), "a")));
     assert!(is_reported(&old, &with(Value::Null, "b")));
     assert!(!is_reported(&old, &with(json!("APPEND_IF_EXISTS_OR_ADD"), "a")));
+
+    let mut removing = old.clone();
+    let list = removing.manager(0, "http_filters.0.typed_config.mutations.request_mutations");
+    list.as_array_mut().unwrap().insert(0, json!({ "remove": "x-client-id" }));
+    assert!(is_reported(&old, &removing));
 }
 
 #[test]
@@ -379,7 +445,7 @@ fn the_verdict_lists_what_it_could_not_compare() {
         (&dump, &keys, "the clients of API keys"),
         (&file, &file, "Lua code in other files"),
         (&service, &service, "what the filter `ask` may contribute"),
-        (&computing, &computing, "the headers whose names a script computes"),
+        (&computing, &computing, "the headers whose names the filter `ask` computes"),
         (&through_script, &through_script, "what the filter `authz` may contribute"),
         (&config(""), &config(""), "the filters that set `x-a`"),
     ] {

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::node::Node;
 
 /// Lua code that loads other code.
-const LUA_LOADERS: [&str; 4] = ["require", "dofile", "load(", "loadstring"];
+const LUA_LOADERS: [&str; 5] = ["require", "dofile", "load(", "loadfile", "loadstring"];
 
 /// The methods of Lua's headers that take a name.
 const LUA_BY_NAME: [&str; 4] = [":get(", ":getAtIndex(", ":add(", ":replace("];
@@ -126,6 +126,7 @@ fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>
 
 /// Errs towards true, because a wrong false would give an error for a file that is right.
 fn may_load_code(code: &str) -> bool {
+    let code = code.replace(char::is_whitespace, "");
     LUA_LOADERS.iter().any(|marker| code.contains(marker))
 }
 
