@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::checks::{collect, computes_names, may_use_header, names};
+use crate::checks::{collect, computes_names, may_remove, may_use_header, names};
 use crate::node::Node;
 use crate::read::{Filter, Guard, Route, plain_code};
 
@@ -144,7 +144,7 @@ impl Reader<'_> {
         let has_computed_names = code.contains("envoy_on_request") && computes_names(code);
         if has_computed_names {
             let gap = format!(
-                "the headers whose names the filter `{}` computes. Write these names as literals",
+                "the headers that the filter `{}` may use in a loop or through a variable",
                 filter.name()
             );
             self.writers.unseen.insert(gap);
@@ -181,15 +181,21 @@ impl Reader<'_> {
 
     fn add_values(&mut self, config: &Node<'_>) {
         for mutation in config.items("mutations.request_mutations").iter().rev() {
-            if self.matters(mutation.text("remove")) {
-                self.writers.settings.push("a removal".into());
-            }
+            self.add_removals(mutation);
             if self.matters(mutation.text("append.header.key")) {
                 self.add_code(mutation.text("append.header.value").unwrap_or_default());
                 // A dump leaves out the default.
                 let action = mutation.variant("append.append_action");
                 let action = action.filter(|action| action != "APPEND_IF_EXISTS_OR_ADD");
                 self.writers.settings.push(action.into());
+            }
+        }
+    }
+
+    fn add_removals(&mut self, mutation: &Node<'_>) {
+        for header in self.inputs.iter().map(String::as_str).chain([self.header]) {
+            if may_remove(mutation, header) {
+                self.writers.settings.push(format!("without {header}").into());
             }
         }
     }
@@ -260,18 +266,16 @@ fn script_parameters(
     let all_metadata = route.map(|route| route.node.entries("metadata.filter_metadata"));
     let all_metadata = BTreeMap::from_iter(all_metadata.unwrap_or_default());
     let metadata = all_metadata.get(filter.name()).or(all_metadata.get("envoy.filters.http.lua"));
-    context.iter().chain(metadata).map(|values| with_numbers_as_text(values.value())).collect()
+    context.iter().chain(metadata).map(|values| with_floats(values.value())).collect()
 }
 
-/// `value` with each number as a text such as `"2.0"`. A dump has YAML's `2.0` in that form, and
-/// JSON's as `2`.
-fn with_numbers_as_text(value: &Value) -> Value {
+/// `value` with each number as a float, because a dump has `2.0` as `2`.
+fn with_floats(value: &Value) -> Value {
     match value {
-        Value::Number(number) if number.is_f64() => number.to_string().into(),
-        Value::Number(number) => format!("{number}.0").into(),
-        Value::Array(items) => items.iter().map(with_numbers_as_text).collect(),
+        Value::Number(number) => number.as_f64().into(),
+        Value::Array(items) => items.iter().map(with_floats).collect(),
         Value::Object(fields) => {
-            fields.iter().map(|(name, field)| (name.clone(), with_numbers_as_text(field))).collect()
+            fields.iter().map(|(name, field)| (name.clone(), with_floats(field))).collect()
         }
         Value::Null | Value::Bool(_) | Value::String(_) => value.clone(),
     }
@@ -290,6 +294,9 @@ fn calls_loader(code: &str) -> bool {
     LOADS.iter().flat_map(|function| code.match_indices(function)).any(|(at, function)| {
         let (before, after) = (&code[..at], &code[at + function.len()..]);
         let is_word = !before.ends_with(|last: char| last.is_alphanumeric() || last == '_');
-        is_word && (before.ends_with("pcall(") || after.trim_start().starts_with(['(', '"', '\'']))
+        let after = after.trim_start();
+        let is_called = after.starts_with(['(', '"', '\'']);
+        let is_passed = before.trim_end().ends_with('(') && after.starts_with([',', ')']);
+        is_word && (is_called || is_passed)
     })
 }

@@ -112,7 +112,7 @@ pub(super) fn routes_before_and_after<'a>(
     let routings = [Some(old.routing.as_ref()?), Some(new.routing.as_ref()?)];
 
     let rules: Vec<_> = old.config.rules.iter().filter(|rule| counts(rule)).collect();
-    // A route that names a rule can guard any path, unless an earlier route takes it.
+    // If a route names a rule, any earlier route can shadow it. So all routes then matter.
     let mut all_routes = routings.into_iter().flatten().flat_map(|routing| &routing.choices);
     let is_rule_named = all_routes.any(|route| route.rule.is_some_and(|name| name != NO_RULE));
     let matters = |route: &Choice<'_>| {

@@ -230,7 +230,7 @@ fn scripts_are_still_compared_if_the_routes_are_too_complex() {
 #[test]
 fn a_script_that_loads_other_code_may_set_the_clients_header() {
     for loader in
-        ["load (read('login.lua'))()", "loadfile('login.lua')()", "pcall(require, 'login')"]
+        ["load (read('login.lua'))()", "loadfile('login.lua')()", "pcall ( require, 'login')"]
     {
         let code = format!("local login = {loader} function envoy_on_request(r) login(r) end");
         let mut envoy = with_filter("lua.v3.Lua", &json!({ "inline_code": code }), &Value::Null);
@@ -248,7 +248,10 @@ fn a_script_that_loads_other_code_may_set_the_clients_header() {
 fn words_in_a_script_that_only_look_like_a_loader_are_no_reason_for_a_note() {
     let [old, new] = ["1", "2"].map(|number| {
         with_script(
-            &script("x-other", &format!("payload({number}) --[[ required under load, too ]]")),
+            &script(
+                "x-other",
+                &format!("payload({number}, pcall(load_flags)) --[[ required under load, too ]]"),
+            ),
             &Value::Null,
         )
     });
@@ -322,10 +325,18 @@ fn a_mutation_changes_with_its_action_and_with_each_header_that_it_reads() {
     assert!(is_reported(&old, &with(Value::Null, "b")));
     assert!(!is_reported(&old, &with(json!("APPEND_IF_EXISTS_OR_ADD"), "a")));
 
-    let mut removing = old.clone();
-    let list = removing.manager(0, "http_filters.0.typed_config.mutations.request_mutations");
-    list.as_array_mut().unwrap().insert(0, json!({ "remove": "x-client-id" }));
-    assert!(is_reported(&old, &removing));
+    let removing = |removal: Value| {
+        let mut envoy = old.clone();
+        let list = envoy.manager(0, "http_filters.0.typed_config.mutations.request_mutations");
+        list.as_array_mut().unwrap().insert(0, removal);
+        envoy
+    };
+    let [org, user, other] =
+        ["x-org", "x-user", "x-other"].map(|name| removing(json!({ "remove": name })));
+    let by_prefix = json!({ "remove_on_match": { "key_matcher": { "prefix": "x-client-" } } });
+    assert!(is_reported(&old, &org) && is_reported(&org, &user));
+    assert!(is_reported(&old, &removing(by_prefix)));
+    assert!(!is_reported(&old, &other));
 }
 
 #[test]
@@ -346,7 +357,6 @@ fn a_file_equals_its_dump_although_envoy_spells_it_differently() {
     let dumped = |app| json!({ "name": "x-app", "string_match": { "exact": app } });
 
     assert!(!is_reported(&with_route(dumped("a"), json!(2)), &file));
-    assert!(!is_reported(&with_route(dumped("a"), json!("2.0")), &file));
     assert!(is_reported(&with_route(dumped("b"), json!(2)), &file));
 }
 
@@ -445,7 +455,7 @@ fn the_verdict_lists_what_it_could_not_compare() {
         (&dump, &keys, "the clients of API keys"),
         (&file, &file, "Lua code in other files"),
         (&service, &service, "what the filter `ask` may contribute"),
-        (&computing, &computing, "the headers whose names the filter `ask` computes"),
+        (&computing, &computing, "the headers that the filter `ask` may use"),
         (&through_script, &through_script, "what the filter `authz` may contribute"),
         (&config(""), &config(""), "the filters that set `x-a`"),
     ] {

@@ -18,6 +18,7 @@ use latchkey_core::config::{ClientName, Rule};
 pub(crate) use self::opaque::{collect, computes_names, names};
 pub(crate) use self::proxy::SET_BY;
 use self::proxy::proxy_that_sets;
+pub(crate) use self::removed::may_remove;
 pub(super) use self::sources::Sources;
 pub(crate) use self::sources::{DECLARE, SAME_CLIENTS};
 pub(crate) use self::spellings::{EARLY, is_written_by_filter, should_remove};

@@ -152,10 +152,7 @@ fn mutations_remove(config: &Node<'_>, name: &str) -> bool {
     let mut is_gone = false;
     for list in ["mutations.request_mutations", "mutations.query_parameter_mutations"] {
         for mutation in config.items(list) {
-            is_gone |= is_named(mutation.text("remove"), name)
-                || mutation
-                    .at("remove_on_match.key_matcher")
-                    .is_some_and(|pattern| may_select(&pattern, name));
+            is_gone |= may_remove(&mutation, name);
             if is_named(mutation.text("append.header.key"), name) {
                 let is_fixed =
                     mutation.text("append.header.value").is_some_and(|value| !value.contains('%'));
@@ -187,4 +184,11 @@ fn injects_credential(config: &Node<'_>, name: &str) -> bool {
 
 fn is_named(found: Option<&str>, name: &str) -> bool {
     found.is_some_and(|found| found.eq_ignore_ascii_case(name))
+}
+
+/// Whether one item of `header_mutation`'s lists may remove the header or query parameter `name`.
+pub(crate) fn may_remove(mutation: &Node<'_>, name: &str) -> bool {
+    let pattern = mutation.at("remove_on_match.key_matcher");
+    is_named(mutation.text("remove"), name)
+        || pattern.is_some_and(|pattern| may_select(&pattern, name))
 }
