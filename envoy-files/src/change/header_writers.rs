@@ -1,5 +1,5 @@
 //! `latchkey check --against`: reads what decides the value of a request's header, from the filters
-//! before Latchkey. A file and the dump of its running Envoy give equal settings.
+//! before Latchkey. The usual ways in which a dump spells a file differently make no difference.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -92,7 +92,8 @@ impl Reader<'_> {
                 }
             }
             "JwtAuthentication" => self.add_claims(&config),
-            "HeaderMutation" => [config].iter().chain(&own).for_each(|list| self.add_values(list)),
+            // Envoy applies the route's list last.
+            "HeaderMutation" => own.iter().chain([&config]).for_each(|list| self.add_values(list)),
             "ApiKeyAuth" => self.add_api_keys(&config, own.as_ref()),
             "BasicAuth" => {
                 if self.matters(config.text("forward_username_header")) {
@@ -103,6 +104,11 @@ impl Reader<'_> {
         }
     }
 
+    /// The header, and those from which its value is made.
+    fn headers(&self) -> Vec<String> {
+        self.inputs.iter().cloned().chain([self.header.to_owned()]).collect()
+    }
+
     /// Whether `name` is the header, or one from which its value is made.
     fn matters(&self, name: Option<&str>) -> bool {
         let name = name.map(str::to_ascii_lowercase);
@@ -111,8 +117,10 @@ impl Reader<'_> {
 
     /// Adds a filter that gets its values from a service, or that we do not know.
     fn add_other(&mut self, filter: &Filter<'_>, config: &Node<'_>, own: Option<&Node<'_>>) {
-        let headers = self.inputs.iter().map(String::as_str).chain([self.header]);
-        for header in headers.filter(|header| may_use_header(filter.kind, config, own, header)) {
+        let headers = self.headers();
+        for header in
+            headers.iter().filter(|header| may_use_header(filter.kind, config, own, header))
+        {
             self.writers.unseen.insert(opaque(filter, self.header));
             for text in mentions(config.value(), header) {
                 self.writers.settings.extend([filter.kind, text].map(Value::from));
@@ -152,7 +160,9 @@ impl Reader<'_> {
 
         let plain = plain_code(code);
         let writes = |input: &String| {
-            ["add", "replace"].iter().any(|call| plain.contains(&format!(":{call}(\"{input}\"")))
+            ["add", "replace", "remove"]
+                .iter()
+                .any(|call| plain.contains(&format!(":{call}(\"{input}\"")))
         };
         let is_named = names(code, self.header)
             || parameters.iter().any(|values| !mentions(values, self.header).is_empty());
@@ -193,8 +203,8 @@ impl Reader<'_> {
     }
 
     fn add_removals(&mut self, mutation: &Node<'_>) {
-        for header in self.inputs.iter().map(String::as_str).chain([self.header]) {
-            if may_remove(mutation, header) {
+        for header in self.headers() {
+            if may_remove(mutation, &header) {
                 self.writers.settings.push(format!("without {header}").into());
             }
         }
@@ -266,18 +276,18 @@ fn script_parameters(
     let all_metadata = route.map(|route| route.node.entries("metadata.filter_metadata"));
     let all_metadata = BTreeMap::from_iter(all_metadata.unwrap_or_default());
     let metadata = all_metadata.get(filter.name()).or(all_metadata.get("envoy.filters.http.lua"));
-    context.iter().chain(metadata).map(|values| with_floats(values.value())).collect()
+    context.iter().chain(metadata).map(|values| decimals_as_strings(values.value())).collect()
 }
 
-/// `value` with each number as a float, because a dump has `2.0` as `2`.
-fn with_floats(value: &Value) -> Value {
+/// `value` with each decimal as a string, which is how Envoy reads one in YAML.
+fn decimals_as_strings(value: &Value) -> Value {
     match value {
-        Value::Number(number) => number.as_f64().into(),
-        Value::Array(items) => items.iter().map(with_floats).collect(),
+        Value::Number(number) if number.is_f64() => number.to_string().into(),
+        Value::Array(items) => items.iter().map(decimals_as_strings).collect(),
         Value::Object(fields) => {
-            fields.iter().map(|(name, field)| (name.clone(), with_floats(field))).collect()
+            fields.iter().map(|(name, field)| (name.clone(), decimals_as_strings(field))).collect()
         }
-        Value::Null | Value::Bool(_) | Value::String(_) => value.clone(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
     }
 }
 
@@ -288,15 +298,18 @@ fn mentions<'a>(value: &'a Value, header: &str) -> BTreeSet<&'a str> {
     texts.into_iter().filter(|text| names(text, header)).collect()
 }
 
-/// Whether Lua code calls one of [`LOADS`], also as in `pcall(require, name)`.
+/// Whether Lua code calls one of [`LOADS`], or hands it on, as in `pcall(require, name)`.
 /// A word such as `payload(` or `required` is no such call.
 fn calls_loader(code: &str) -> bool {
     LOADS.iter().flat_map(|function| code.match_indices(function)).any(|(at, function)| {
         let (before, after) = (&code[..at], &code[at + function.len()..]);
-        let is_word = !before.ends_with(|last: char| last.is_alphanumeric() || last == '_');
+        let is_in_word = |sign: char| sign.is_alphanumeric() || sign == '_';
+        let is_word = !before.ends_with(is_in_word) && !after.starts_with(is_in_word);
+
         let after = after.trim_start();
-        let is_called = after.starts_with(['(', '"', '\'']);
+        let is_called = after.starts_with(['(', '"', '\'', '[']);
         let is_passed = before.trim_end().ends_with('(') && after.starts_with([',', ')']);
-        is_word && (is_called || is_passed)
+        let is_assigned = before.trim_end().ends_with('=');
+        is_word && (is_called || is_passed || is_assigned)
     })
 }

@@ -229,9 +229,13 @@ fn scripts_are_still_compared_if_the_routes_are_too_complex() {
 
 #[test]
 fn a_script_that_loads_other_code_may_set_the_clients_header() {
-    for loader in
-        ["load (read('login.lua'))()", "loadfile('login.lua')()", "pcall ( require, 'login')"]
-    {
+    for loader in [
+        "load (read('login.lua'))()",
+        "loadfile('login.lua')()",
+        "pcall ( require, 'login')",
+        "require [[login]]",
+        "require",
+    ] {
         let code = format!("local login = {loader} function envoy_on_request(r) login(r) end");
         let mut envoy = with_filter("lua.v3.Lua", &json!({ "inline_code": code }), &Value::Null);
         envoy.rule(|rule| rule["client"] = json!({ "header": "x-login" }));
@@ -340,6 +344,19 @@ fn a_mutation_changes_with_its_action_and_with_each_header_that_it_reads() {
 }
 
 #[test]
+fn a_routes_mutation_reads_what_the_filters_own_list_has_written() {
+    let setting = |key: &str, value: &str| {
+        let append = json!({ "append": { "header": { "key": key, "value": value } } });
+        json!({ "mutations": { "request_mutations": [append] } })
+    };
+    let own = setting("x-client-id", "%REQ(x-user)%");
+    let [old, new] = ["a", "b"].map(|user| {
+        with_filter("header_mutation.v3.HeaderMutation", &setting("x-user", user), &own)
+    });
+    assert!(is_reported(&old, &new));
+}
+
+#[test]
 fn a_file_equals_its_dump_although_envoy_spells_it_differently() {
     let with_route = |header: Value, number: Value| {
         let mut envoy = with_script(&script("x-client-id", "id"), &Value::Null);
@@ -356,8 +373,9 @@ fn a_file_equals_its_dump_although_envoy_spells_it_differently() {
     let file = with_route(written, json!(2.0));
     let dumped = |app| json!({ "name": "x-app", "string_match": { "exact": app } });
 
-    assert!(!is_reported(&with_route(dumped("a"), json!(2)), &file));
-    assert!(is_reported(&with_route(dumped("b"), json!(2)), &file));
+    assert!(!is_reported(&with_route(dumped("a"), json!("2.0")), &file));
+    assert!(is_reported(&with_route(dumped("a"), json!(2)), &file));
+    assert!(is_reported(&with_route(dumped("b"), json!("2.0")), &file));
 }
 
 fn with_keys(keys: &[(&str, &str)]) -> Bootstrap {
@@ -429,6 +447,14 @@ fn a_name_is_followed_through_the_headers_that_a_script_reads() {
             with_first(lua)
         });
         assert_eq!(is_reported(&old, &new), expected, "a script for {copied}");
+
+        let [old, new] = ["x-trace", copied].map(|removed| {
+            let mut lua = filter("first", "lua.v3.Lua");
+            let code = format!("function envoy_on_request(r) r:headers():remove('{removed}') end");
+            lua["typed_config"]["inline_code"] = json!(code);
+            with_first(lua)
+        });
+        assert_eq!(is_reported(&old, &new), expected, "a removal of {copied}");
     }
 }
 
