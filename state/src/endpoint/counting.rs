@@ -143,8 +143,9 @@ impl Endpoint {
 
         if let Some(sender) = &call.sender {
             let requests = call.results.as_ref().map_or(0, Report::guarded_requests);
+            let first_s = call.results.as_ref().map_or(now_s, |report| report.at_s);
             statistics.with_sources(now_s, namespace, |sources| {
-                sources.add_call(now_s, &sender.node, sender.worker, requests)
+                sources.add_call(first_s, now_s, &sender.node, sender.worker, requests)
             });
         }
     }

@@ -43,7 +43,7 @@ pub struct MissKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "[u64; 4]", into = "[u64; 4]")]
 pub struct WorkerActivity {
-    /// Its first call.
+    /// Its first call, or the first request that it has reported, if that was earlier.
     pub first_s: u64,
     /// Its last call.
     pub last_s: u64,
@@ -100,10 +100,18 @@ impl Sources {
     }
 
     /// Notes a call from `worker` of the gateway `node`, which has reported this many guarded
-    /// `requests`. Ignores a new worker if the minute has too many.
-    pub(crate) fn add_call(&mut self, at_s: u64, node: &str, worker: u32, requests: u64) {
+    /// `requests`. The call came at `at_s`, and its counts begin at `first_s`. Ignores a new worker
+    /// if the minute has too many.
+    pub(crate) fn add_call(
+        &mut self,
+        first_s: u64,
+        at_s: u64,
+        node: &str,
+        worker: u32,
+        requests: u64,
+    ) {
         let last_request_s = if requests > 0 { at_s } else { 0 };
-        let call = WorkerActivity { first_s: at_s, last_s: at_s, last_request_s, requests };
+        let call = WorkerActivity { first_s, last_s: at_s, last_request_s, requests };
 
         let known = self.workers.get_mut(node).and_then(|workers| workers.get_mut(&worker));
         if let Some(known) = known {

@@ -54,6 +54,21 @@ async fn the_same_key_in_two_headers_runs_once_and_two_keys_do_not_run() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_ignored_key_is_noted_if_it_came_before_the_gateways_first_report() {
+    let mut site = Site::open().await;
+    site.is_cut_off = true;
+    site.start_gateway(configuration(&[rule("payments", &json!({}))])).await;
+
+    site.send(0, payment("ignored").with(":method", "PUT").unguarded()).await;
+    site.pass(30).await;
+    site.is_cut_off = false;
+    site.pass(60).await;
+
+    let note = site.note_about_ignored_keys().await.unwrap();
+    assert!(note.starts_with("1 request had"), "{note}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_ignored_key_is_noted_for_hours_until_the_gateway_has_restarted() {
     let mut site = Site::open().await;
     let rules = configuration(&[rule("payments", &json!({"key": {"required": false}}))]);
