@@ -92,7 +92,7 @@ impl Reader<'_> {
                 }
             }
             "JwtAuthentication" => self.add_claims(&config),
-            // Envoy applies the route's list last.
+            // Envoy applies the route's list last, so read it first.
             "HeaderMutation" => own.iter().chain([&config]).for_each(|list| self.add_values(list)),
             "ApiKeyAuth" => self.add_api_keys(&config, own.as_ref()),
             "BasicAuth" => {
@@ -279,10 +279,13 @@ fn script_parameters(
     context.iter().chain(metadata).map(|values| decimals_as_strings(values.value())).collect()
 }
 
-/// `value` with each decimal as a string, which is how Envoy reads one in YAML.
+/// `value` with each decimal as a string, which is how Envoy reads one in YAML. A whole one
+/// stays, and so equals neither `2` nor `"2.0"`: a script prints JSON's `2.0` as `2`.
 fn decimals_as_strings(value: &Value) -> Value {
     match value {
-        Value::Number(number) if number.is_f64() => number.to_string().into(),
+        Value::Number(number) if number.as_f64().is_some_and(|float| float.fract() != 0.0) => {
+            number.to_string().into()
+        }
         Value::Array(items) => items.iter().map(decimals_as_strings).collect(),
         Value::Object(fields) => {
             fields.iter().map(|(name, field)| (name.clone(), decimals_as_strings(field))).collect()

@@ -249,6 +249,14 @@ fn a_script_that_loads_other_code_may_set_the_clients_header() {
 }
 
 #[test]
+fn two_words_in_a_comment_are_no_loader() {
+    let code = "function envoy_on_request(r) end -- Tags the upload file name.";
+    let mut envoy = with_filter("lua.v3.Lua", &json!({ "inline_code": code }), &Value::Null);
+    envoy.rule(|rule| rule["client"] = json!({ "header": "x-login" }));
+    assert_eq!(envoy.ids(), ["client-forgeable"]);
+}
+
+#[test]
 fn words_in_a_script_that_only_look_like_a_loader_are_no_reason_for_a_note() {
     let [old, new] = ["1", "2"].map(|number| {
         with_script(
@@ -370,12 +378,17 @@ fn a_file_equals_its_dump_although_envoy_spells_it_differently() {
     };
     let written =
         json!({ "name": "x-app", "stringMatch": { "exact": "a" }, "invert_match": false });
-    let file = with_route(written, json!(2.0));
+    let file = with_route(written, json!(0.5));
     let dumped = |app| json!({ "name": "x-app", "string_match": { "exact": app } });
 
-    assert!(!is_reported(&with_route(dumped("a"), json!("2.0")), &file));
-    assert!(is_reported(&with_route(dumped("a"), json!(2)), &file));
-    assert!(is_reported(&with_route(dumped("b"), json!("2.0")), &file));
+    assert!(!is_reported(&with_route(dumped("a"), json!("0.5")), &file));
+    assert!(is_reported(&with_route(dumped("b"), json!("0.5")), &file));
+
+    // How a script prints a whole decimal depends on the file's format.
+    let whole = with_route(dumped("a"), json!(2.0));
+    for other in [json!(2), json!("2.0")] {
+        assert!(is_reported(&with_route(dumped("a"), other), &whole));
+    }
 }
 
 fn with_keys(keys: &[(&str, &str)]) -> Bootstrap {

@@ -143,6 +143,7 @@ impl Endpoint {
 
         if let Some(sender) = &call.sender {
             let requests = call.results.as_ref().map_or(0, Report::guarded_requests);
+            // The time at which the report's requests were counted above.
             let first_s = call.results.as_ref().map_or(now_s, |report| report.at_s);
             statistics.with_sources(now_s, namespace, |sources| {
                 sources.add_call(first_s, now_s, &sender.node, sender.worker, requests)

@@ -43,7 +43,7 @@ pub struct MissKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "[u64; 4]", into = "[u64; 4]")]
 pub struct WorkerActivity {
-    /// Its first call, or the first request that it has reported, if that was earlier.
+    /// Its first call, or the earlier time at which its first reported request counts.
     pub first_s: u64,
     /// Its last call.
     pub last_s: u64,

@@ -126,7 +126,8 @@ fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>
 
 /// Errs towards true, because a wrong false would give an error for a file that is right.
 fn may_load_code(code: &str) -> bool {
-    let code = code.replace(char::is_whitespace, "");
+    // Lua allows white space before a call's parenthesis.
+    let code = code.split('(').map(str::trim_end).collect::<Vec<_>>().join("(");
     LUA_LOADERS.iter().any(|marker| code.contains(marker))
 }
 
