@@ -169,6 +169,11 @@ impl Reader<'_> {
         if is_partial || has_computed_names || is_named || self.inputs.iter().any(writes) {
             self.add_code(code);
             self.writers.settings.extend_from_slice(parameters);
+            if parameters.iter().any(has_decimal) {
+                let gap = "how a script prints a number such as 2.0, which differs between YAML \
+                           and JSON";
+                self.writers.unseen.insert(gap.to_owned());
+            }
         }
     }
 
@@ -279,8 +284,8 @@ fn script_parameters(
     context.iter().chain(metadata).map(|values| decimals_as_strings(values.value())).collect()
 }
 
-/// `value` with each decimal as a string, which is how Envoy reads one in YAML. A whole one
-/// stays, and so equals neither `2` nor `"2.0"`: a script prints JSON's `2.0` as `2`.
+/// `value` with each decimal as a string, which is how Envoy reads one in YAML. A whole
+/// decimal stays a number, so it equals neither `2` nor `"2.0"`: a script prints JSON's `2.0` as `2`.
 fn decimals_as_strings(value: &Value) -> Value {
     match value {
         Value::Number(number) if number.as_f64().is_some_and(|float| float.fract() != 0.0) => {
@@ -291,6 +296,15 @@ fn decimals_as_strings(value: &Value) -> Value {
             fields.iter().map(|(name, field)| (name.clone(), decimals_as_strings(field))).collect()
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
+    }
+}
+
+fn has_decimal(value: &Value) -> bool {
+    match value {
+        Value::Number(number) => number.is_f64(),
+        Value::Array(items) => items.iter().any(has_decimal),
+        Value::Object(fields) => fields.values().any(has_decimal),
+        Value::Null | Value::Bool(_) | Value::String(_) => false,
     }
 }
 

@@ -389,6 +389,8 @@ fn a_file_equals_its_dump_although_envoy_spells_it_differently() {
     for other in [json!(2), json!("2.0")] {
         assert!(is_reported(&with_route(dumped("a"), other), &whole));
     }
+    assert!(human(&compare(&whole.0, &whole.0)).contains("Not compared: how a script prints"));
+    assert!(!human(&compare(&file.0, &file.0)).contains("Not compared"));
 }
 
 fn with_keys(keys: &[(&str, &str)]) -> Bootstrap {
