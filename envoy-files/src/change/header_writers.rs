@@ -169,7 +169,7 @@ impl Reader<'_> {
         if is_partial || has_computed_names || is_named || self.inputs.iter().any(writes) {
             self.add_code(code);
             self.writers.settings.extend_from_slice(parameters);
-            if parameters.iter().any(has_decimal) {
+            if parameters.iter().any(has_whole_decimal) {
                 let gap = "how a script prints a number such as 2.0, which differs between YAML \
                            and JSON";
                 self.writers.unseen.insert(gap.to_owned());
@@ -285,7 +285,8 @@ fn script_parameters(
 }
 
 /// `value` with each decimal as a string, which is how Envoy reads one in YAML. A whole
-/// decimal stays a number, so it equals neither `2` nor `"2.0"`: a script prints JSON's `2.0` as `2`.
+/// decimal stays a number, so it equals neither `2` nor `"2.0"`: a script prints JSON's `2.0`
+/// as `2`.
 fn decimals_as_strings(value: &Value) -> Value {
     match value {
         Value::Number(number) if number.as_f64().is_some_and(|float| float.fract() != 0.0) => {
@@ -299,11 +300,12 @@ fn decimals_as_strings(value: &Value) -> Value {
     }
 }
 
-fn has_decimal(value: &Value) -> bool {
+/// Whether a result of [`decimals_as_strings`] has a decimal left. Only whole ones remain there.
+fn has_whole_decimal(value: &Value) -> bool {
     match value {
         Value::Number(number) => number.is_f64(),
-        Value::Array(items) => items.iter().any(has_decimal),
-        Value::Object(fields) => fields.values().any(has_decimal),
+        Value::Array(items) => items.iter().any(has_whole_decimal),
+        Value::Object(fields) => fields.values().any(has_whole_decimal),
         Value::Null | Value::Bool(_) | Value::String(_) => false,
     }
 }
