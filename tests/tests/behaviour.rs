@@ -1,4 +1,4 @@
-//! This version does what the releases in `tests/released` did. The README there explains how.
+//! This version does what the last release did. `tests/released/README.md` explains how.
 
 use std::path::Path;
 use std::process::Command;

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode};
 
 use crate::build::unpack_filter;
 use crate::command::{self, target, workspace};
-use crate::record::COMMIT_FILE;
+use crate::record::{COMMIT_FILE, last_release};
 use crate::{Outcome, fail, test, version, wasm};
 
 /// The release's manual, a fleet of both versions, a rolling upgrade under load, and the upgrade of the Debian package.
@@ -18,7 +18,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     if !arguments.is_empty() {
         return Err(fail!("`last-release` has no arguments"));
     }
-    let recording = latest_recording()?;
+    let recording = last_release(&workspace()?.join("tests/released"))?;
     let file = recording.join(COMMIT_FILE);
     let commit = fs::read_to_string(&file)
         .map_err(|error| fail!("cannot read {}: {error}", file.display()))?;
@@ -31,19 +31,6 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     ];
     let arguments: Vec<_> = TESTS.split_whitespace().map(str::to_owned).collect();
     test::run(&arguments, &variables.map(|(name, path)| (name, path.display().to_string())))
-}
-
-/// The folder in `tests/released` with the highest version.
-fn latest_recording() -> Outcome<PathBuf> {
-    let released = workspace()?.join("tests/released");
-    let mut recordings = Vec::new();
-    for entry in fs::read_dir(&released).into_iter().flatten().flatten() {
-        let version: Result<Vec<u32>, _> =
-            entry.file_name().to_string_lossy().split('.').map(str::parse).collect();
-        recordings.extend(version.map(|version| (version, entry.path())));
-    }
-    let latest = recordings.into_iter().max();
-    latest.map(|(_, folder)| folder).ok_or_else(|| fail!("{} has no release", released.display()))
 }
 
 /// Returns a folder with the files of `commit`. They get the commit's time, so a second run compiles nothing.

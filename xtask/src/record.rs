@@ -1,18 +1,23 @@
-//! `cargo xtask record`: writes the folder of a release in `tests/released`.
+//! `cargo xtask record`: writes the folder of a release in `tests/released`, and keeps only the stored data of the others.
 
-use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+use std::{fs, io};
 
-use crate::command::{self, output, workspace};
+use crate::command::{output, workspace};
 use crate::{Outcome, fail, test};
 
-/// The programs and tests that write a recording. The quick one is first, so that its failure costs no time.
-const STEPS: [(&str, &str); 2] =
-    [("compatibility", "record_the_names"), ("behaviour", "record_the_behaviour_and_the_stores")];
+/// The arguments of each `cargo xtask test`. The first two compare with the recording that the last two replace.
+const STEPS: [&str; 4] = [
+    "--test compatibility what_a_release_offered",
+    "--test behaviour what_a_release_did",
+    "--test compatibility record_the_names -- --ignored",
+    "--test behaviour record_the_behaviour_and_the_stores -- --ignored",
+];
 
-/// Lists the public items of our crates, and fails if a released one is gone.
-const PUBLIC_ITEMS: &str = "tests/released/recorder/public_items.py";
+/// What only the last release's folder has. All else there is stored data, which stays.
+const ONLY_IN_LAST_RELEASE: [&str; 4] =
+    ["names", "behaviour", "manual-exceptions.txt", "fleet-exceptions.txt"];
 
 /// Tells the [`STEPS`] where to write. The folder's name is the version.
 const FOLDER_VARIABLE: &str = "LATCHKEY_RECORDING";
@@ -25,8 +30,8 @@ const UNFINISHED: &str = ".unfinished";
 
 pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     let version = match arguments {
-        [version] if is_version(version) => version,
-        _ => return Err(fail!("`record` needs a version, as in `cargo xtask record 0.4.0`")),
+        [version] if version_numbers(version).is_some() => version,
+        _ => return Err(fail!("`record` needs a version, as in `cargo xtask record 1.2.0`")),
     };
     let commit = output(Command::new("git").current_dir(workspace()?).args(["rev-parse", "HEAD"]))
         .ok_or_else(|| {
@@ -36,12 +41,8 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         fs::write(folder.join(COMMIT_FILE), &commit)
             .map_err(|error| fail!("cannot write {COMMIT_FILE}: {error}"))?;
 
-        let mut python = Command::new("python3");
-        python.current_dir(workspace()?).args(["-B", PUBLIC_ITEMS, "--record"]).arg(folder);
-        command::run(&mut python, "record the public items")?;
-
-        for (program, step) in STEPS {
-            let arguments = ["--test", program, step, "--", "--ignored"].map(str::to_owned);
+        for step in STEPS {
+            let arguments: Vec<_> = step.split(' ').map(str::to_owned).collect();
             let code = test::run(&arguments, &[(FOLDER_VARIABLE, folder.display().to_string())])?;
             if code != ExitCode::SUCCESS {
                 return Ok(code);
@@ -51,9 +52,31 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     })
 }
 
-fn is_version(text: &str) -> bool {
-    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|it| it.is_ascii_digit());
-    text.split('.').count() == 3 && text.split('.').all(is_number)
+fn version_numbers(text: &str) -> Option<[u32; 3]> {
+    let numbers: Result<Vec<u32>, _> = text.split('.').map(str::parse).collect();
+    numbers.ok()?.try_into().ok()
+}
+
+/// The folder in `released` with the highest version.
+pub(crate) fn last_release(released: &Path) -> Outcome<PathBuf> {
+    let folders = fs::read_dir(released).into_iter().flatten().flatten().map(|entry| entry.path());
+    let last = folders.filter_map(|folder| Some((version_of(&folder)?, folder))).max();
+    last.map(|(_, folder)| folder).ok_or_else(|| fail!("{} has no release", released.display()))
+}
+
+fn version_of(folder: &Path) -> Option<[u32; 3]> {
+    version_numbers(folder.file_name()?.to_str()?)
+}
+
+fn keep_only_stored_data(release: &Path) -> io::Result<()> {
+    for path in ONLY_IN_LAST_RELEASE.map(|name| release.join(name)) {
+        if path.is_dir() {
+            fs::remove_dir_all(path)?;
+        } else if path.exists() {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Lets `write` fill a folder, and keeps that folder only if `write` succeeds.
@@ -63,9 +86,11 @@ fn record(
     write: impl FnOnce(&Path) -> Outcome<ExitCode>,
 ) -> Outcome<ExitCode> {
     let (finished, unfinished) = (released.join(version), released.join(UNFINISHED));
-    if finished.exists() {
-        return Err(fail!("{version} is recorded already, and a recording never changes"));
+    let previous = last_release(released)?;
+    if version_of(&finished) <= version_of(&previous) {
+        return Err(fail!("{} is recorded already. Pass a later version", previous.display()));
     }
+
     let unwritable = |error| fail!("cannot write to {}: {error}", released.display());
     // A run that was killed has left its files.
     if unfinished.exists() {
@@ -76,6 +101,7 @@ fn record(
     let written = write(&folder);
     if written.as_ref().is_ok_and(|code| *code == ExitCode::SUCCESS) {
         fs::rename(&folder, &finished).map_err(unwritable)?;
+        keep_only_stored_data(&previous).map_err(unwritable)?;
         eprintln!("xtask: recorded {}", finished.display());
     } else {
         eprintln!("xtask: nothing is recorded");
@@ -90,34 +116,48 @@ mod tests {
     use std::path::Path;
     use std::process::ExitCode;
 
-    use super::{is_version, record};
+    use super::{record, version_numbers};
     use crate::fail;
 
     #[test]
-    fn only_a_whole_recording_leaves_a_folder() {
+    fn only_a_whole_recording_replaces_the_previous_one_and_stored_data_stays() {
         let released = std::env::temp_dir().join(format!("xtask-record-{}", std::process::id()));
-        let record_with = |outcome| {
-            record(&released, "0.4.0", |folder: &Path| {
-                fs::write(folder.join("names.txt"), "metric").unwrap();
+        let replaced = ["names/names.txt", "behaviour/exceptions.txt", "manual-exceptions.txt"];
+        let stored = ["sqlite.sql", "tokens.json", "installations/redis/files.json"];
+        let in_previous = |name: &str| released.join("1.9.0").join(name);
+        for file in [replaced, stored].concat().into_iter().map(in_previous) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "recorded").unwrap();
+        }
+        let record_with = |version, outcome| {
+            record(&released, version, |folder: &Path| {
+                fs::write(folder.join("redis.txt"), "recorded").unwrap();
                 outcome
             })
         };
         let folders = || fs::read_dir(&released).unwrap().count();
-        assert_eq!(record_with(Ok(ExitCode::FAILURE)).unwrap(), ExitCode::FAILURE);
-        assert!(record_with(Err(fail!("interrupted"))).is_err());
-        assert_eq!(folders(), 0);
-        assert_eq!(record_with(Ok(ExitCode::SUCCESS)).unwrap(), ExitCode::SUCCESS);
+
+        assert_eq!(record_with("1.10.0", Ok(ExitCode::FAILURE)).unwrap(), ExitCode::FAILURE);
+        assert!(record_with("1.10.0", Err(fail!("interrupted"))).is_err());
+        for version in ["1.8.0", "1.9.0"] {
+            assert!(record_with(version, Ok(ExitCode::SUCCESS)).is_err(), "{version}");
+        }
         assert_eq!(folders(), 1);
-        assert!(released.join("0.4.0/names.txt").exists());
-        assert!(record_with(Ok(ExitCode::SUCCESS)).is_err(), "a recording was replaced");
+        assert!(replaced.iter().all(|name| in_previous(name).exists()));
+
+        assert_eq!(record_with("1.10.0", Ok(ExitCode::SUCCESS)).unwrap(), ExitCode::SUCCESS);
+        assert_eq!(folders(), 2);
+        assert!(released.join("1.10.0/redis.txt").exists());
+        assert!(!replaced.iter().any(|name| in_previous(name).exists()));
+        assert!(stored.iter().all(|name| in_previous(name).exists()));
         fs::remove_dir_all(&released).unwrap();
     }
 
     #[test]
     fn a_version_has_three_numbers() {
-        assert!(is_version("0.10.0"));
-        for other in ["0.4", "v0.4.0", "0..4", "../0.4", ""] {
-            assert!(!is_version(other), "{other}");
+        assert_eq!(version_numbers("1.10.0"), Some([1, 10, 0]));
+        for other in ["1.4", "v1.4.0", "1..4", "../1.4", ""] {
+            assert_eq!(version_numbers(other), None, "{other}");
         }
     }
 }

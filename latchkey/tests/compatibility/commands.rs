@@ -1,4 +1,4 @@
-//! Facts of the command line: commands, flags, their values, and settings. Hidden ones count too.
+//! Facts of the command line: commands, flags, their values, and settings. Hidden ones are not in the manual.
 
 use clap::{Arg, Command, CommandFactory as _};
 use latchkey::cli::Cli;
@@ -13,7 +13,7 @@ pub(crate) fn all() -> Facts {
     let (cli, mut facts) = (Cli::command(), Facts::new());
     walk(&cli, "latchkey", &mut facts);
     // Each of these flags is also a field of the file and a variable.
-    let flags = cli.find_subcommand("serve").unwrap().get_arguments();
+    let flags = shown_arguments(cli.find_subcommand("serve").unwrap());
     facts.extend(
         flags.map(Arg::get_id).filter(|it| *it != "config").map(|it| format!("setting {it}")),
     );
@@ -28,21 +28,27 @@ pub(crate) fn all() -> Facts {
 fn walk(command: &Command, line: &str, facts: &mut Facts) {
     let required = command.get_arguments().filter(|it| it.is_required_set());
     facts.insert(needs(line, required.map(name)));
-    for argument in command.get_arguments() {
-        let aliases = argument.get_all_aliases().into_iter().flatten().map(|it| format!("--{it}"));
+    for argument in shown_arguments(command) {
+        let aliases =
+            argument.get_visible_aliases().into_iter().flatten().map(|it| format!("--{it}"));
         for flag in aliases.chain([name(argument)]) {
             facts.insert(format!("{line} {flag}"));
-            for value in argument.get_possible_values() {
+            for value in argument.get_possible_values().iter().filter(|it| !it.is_hide_set()) {
+                // The alias of a value is its spelling in the API.
                 facts.extend(value.get_name_and_aliases().map(|it| format!("{line} {flag} {it}")));
             }
         }
         facts.extend(argument.get_env().map(|it| format!("variable {}", it.display())));
     }
-    for inner in command.get_subcommands() {
-        for name in inner.get_all_aliases().chain([inner.get_name()]) {
+    for inner in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+        for name in inner.get_visible_aliases().chain([inner.get_name()]) {
             walk(inner, &format!("{line} {name}"), facts);
         }
     }
+}
+
+fn shown_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
+    command.get_arguments().filter(|argument| !argument.is_hide_set())
 }
 
 fn name(argument: &Arg) -> String {

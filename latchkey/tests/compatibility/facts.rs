@@ -46,25 +46,25 @@ fn is_relaxed(fact: &str, today: &Facts) -> bool {
     }
 }
 
-/// What is `lost` without an exception that the `manual` names.
+/// The `breaks` that have no exception.
 ///
-/// An exception is a part of a fact, with backticks around the name that the manual must have.
-pub(crate) fn unexplained(mut lost: Facts, exceptions: &str, manual: &str) -> Facts {
-    for exception in exceptions.lines().filter(|line| !line.is_empty()) {
+/// An exception is a part of a fact, with backticks around a name. It counts only if the `changelog` has that name.
+pub(crate) fn unexplained(mut breaks: Facts, exceptions: &str, changelog: &str) -> Facts {
+    for exception in exceptions.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let name = exception.split('`').nth(1).expect("an exception has a name in backticks");
-        if manual.contains(&format!("`{name}`")) {
-            let (part, before) = (exception.replace('`', ""), lost.len());
-            lost.retain(|fact| !fact.contains(&part));
-            assert!(lost.len() < before, "remove the unused exception {exception}");
+        if changelog.contains(&format!("`{name}`")) {
+            let (part, before) = (exception.replace('`', ""), breaks.len());
+            breaks.retain(|fact| !fact.contains(&part));
+            assert!(breaks.len() < before, "remove the unused exception {exception}");
         }
     }
-    lost
+    breaks
 }
 
 #[test]
-fn an_exception_counts_only_if_the_manual_names_it() {
+fn an_exception_counts_only_if_the_changelog_names_it() {
     let lost = || Facts::from(["latchkey keys list --wide".to_owned()]);
-    assert_eq!(unexplained(lost(), "list `--wide`", ""), lost());
-    assert_eq!(unexplained(lost(), "", "`--wide` is gone"), lost());
+    assert_eq!(unexplained(lost(), "list `--wide`", "--wide is gone"), lost());
+    assert_eq!(unexplained(lost(), "# list `--wide`", "`--wide` is gone"), lost());
     assert!(unexplained(lost(), "list `--wide`", "`--wide` is gone").is_empty());
 }

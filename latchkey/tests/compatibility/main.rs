@@ -1,21 +1,21 @@
-//! This version offers everything that the releases in `tests/released` offered.
+//! This version offers everything that the last release's manual shows.
 //!
 //! `tests/released/README.md` explains the files. `LATCHKEY_UPDATE` has no effect on them.
 
 mod commands;
 mod facts;
-mod functions;
 mod names;
-mod releases;
 mod schemas;
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use facts::{Facts, added_values, missing};
-use releases::Release;
+use facts::{Facts, added_values, missing, unexplained};
 
-const FILES: [&str; 4] = ["openapi.json", "filter.schema.json", "commands.txt", "names.txt"];
+/// The files in a recording's folder `names`. Each line is a fact.
+const FILES: [&str; 4] = ["openapi.txt", "filter.schema.txt", "commands.txt", "names.txt"];
+
+const EXCEPTIONS_FILE: &str = "exceptions.txt";
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -26,7 +26,7 @@ fn read(path: impl AsRef<Path>) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The [`FILES`] of this version.
+/// The source of each of the [`FILES`], in this version.
 fn today() -> [String; 4] {
     let lines = |facts: Facts| facts.into_iter().map(|it| it + "\n").collect();
     let api = serde_json::to_string_pretty(&latchkey_admin_api::document()).unwrap();
@@ -43,28 +43,34 @@ fn facts(files: &[String; 4]) -> Facts {
     facts_by_file(files).into_iter().flatten().collect()
 }
 
-fn assert_nothing_is_lost(releases: &[Release]) {
-    let guide = read("docs/upgrading.md");
-    let pages = guide.split(['(', ')', '#']).filter(|link| link.starts_with("from-"));
-    let upgrade_steps: String = pages.map(|page| read(format!("docs/{page}"))).collect();
-    let lost = releases::lost(releases, &facts(&today()), &upgrade_steps);
-    let report: String = lost.into_iter().map(|fact| fact + "\n").collect();
-    assert!(report.is_empty(), "no longer true. See tests/released/README.md:\n{report}");
+/// Only the last release has a folder `names`.
+fn recording() -> PathBuf {
+    let releases = fs::read_dir(root().join("tests/released")).unwrap();
+    let folders = releases.map(|release| release.unwrap().path().join("names"));
+    let mut recordings: Vec<_> = folders.filter(|folder| folder.exists()).collect();
+    assert_eq!(recordings.len(), 1, "exactly one release must have names: {recordings:?}");
+    recordings.remove(0)
 }
 
 #[test]
 fn what_a_release_offered_is_still_there() {
-    let releases = releases::all();
-    assert!(releases.len() >= 6, "a folder in tests/released is missing");
-    assert_nothing_is_lost(&releases);
+    let (folder, today) = (recording(), facts(&today()));
+    let lines = FILES.map(|name| read(folder.join(name))).concat();
+    let released: Facts = lines.lines().map(str::to_owned).collect();
+
+    let gone = missing(&released, &today).into_iter().map(|fact| format!("no longer true: {fact}"));
+    let added = added_values(&released, &today);
+    let added = added.into_iter().map(|fact| format!("new value in a response: {fact}"));
+
+    let exceptions = read(folder.join(EXCEPTIONS_FILE));
+    let breaks = unexplained(gone.chain(added).collect(), &exceptions, &read("CHANGELOG.md"));
+    let report: String = breaks.into_iter().map(|line| line + "\n").collect();
+    assert!(report.is_empty(), "see tests/released/README.md:\n{report}");
 }
 
 #[test]
-fn a_released_member_of_a_response_gets_no_new_value() {
-    let released: Facts = releases::all().into_iter().flat_map(|release| release.facts).collect();
-    let added = added_values(&released, &facts(&today()));
-    assert!(added.is_empty(), "put a finer value into a new member: {added:#?}");
-
+fn a_new_value_in_a_response_is_found() {
+    let released = facts(&today());
     let planted = facts(&today().map(|text| text.replace("\"daily_limit\"", "\"finer\"")));
     assert!(
         added_values(&released, &planted)
@@ -84,8 +90,8 @@ fn planted_breaks_are_found() {
         ("\"required\": false", "\"required\": true", "GET /keys needs:"),
         ("\"required\": [", "\"required\": [\"other\",", "POST /keys/find body needs: text"),
         ("\"lease_ms\"", "\"other\"", "filter.rules[].lease_ms"),
-        ("\"minimum\": 4000", "\"minimum\": 5000", "filter.rules[].lease_ms minimum: 4000"),
-        ("--cursor", "--other", "latchkey keys list --cursor"),
+        ("\"maximum\": 3600000", "\"maximum\": 1", "filter.rules[].lease_ms maximum: 3600000"),
+        ("--older-than", "--other", "latchkey keys list --older-than"),
         ("me needs:", "me needs: --other", "latchkey me needs:"),
         ("setting log\n", "", "setting log"),
         ("metric latchkey_replays\n", "", "metric latchkey_replays"),
@@ -99,12 +105,14 @@ fn planted_breaks_are_found() {
 #[ignore = "`cargo xtask record` runs it"]
 fn record_the_names() {
     let folder = std::env::var_os("LATCHKEY_RECORDING").expect("use `cargo xtask record VERSION`");
-    // A recording has only what is new, so it could not show that something is gone.
-    let releases = releases::all();
-    assert_nothing_is_lost(&releases);
-    let known: Facts = releases.into_iter().flat_map(|release| release.facts).collect();
-    for (name, facts) in releases::NEW_FACTS.into_iter().zip(facts_by_file(&today())) {
-        let new: String = facts.difference(&known).map(|fact| fact.clone() + "\n").collect();
-        fs::write(Path::new(&folder).join(name), new).unwrap();
+    let folder = Path::new(&folder).join("names");
+    fs::create_dir(&folder).unwrap();
+    for (name, facts) in FILES.into_iter().zip(facts_by_file(&today())) {
+        let lines: String = facts.into_iter().map(|fact| fact + "\n").collect();
+        fs::write(folder.join(name), lines).unwrap();
     }
+
+    let heading =
+        "# What has changed on purpose since this release. ../../README.md explains this file.\n";
+    fs::write(folder.join(EXCEPTIONS_FILE), heading).unwrap();
 }

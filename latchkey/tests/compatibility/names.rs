@@ -18,12 +18,10 @@ pub(crate) fn all() -> Facts {
         }
     }
     let [check, problems, alerts] =
-        ["docs/check.md", "docs/problems.md", "deploy/alerts.yaml"].map(read);
+        ["docs/check.md", "docs/problems.md", "deploy/status-alerts.yaml"].map(read);
     let findings = check.split_once("## Findings").unwrap().1;
-    // Earlier releases have a table, and later ones have headings.
-    let headings =
+    let findings =
         findings.lines().filter_map(|line| line.strip_prefix("### `")?.split('`').next());
-    let findings = first_cells(findings).chain(headings);
     facts.extend(findings.map(|name| format!("finding {name}")));
     let problems = first_cells(&problems).filter(|it| it.starts_with("idempotency-"));
     facts.extend(problems.map(|name| format!("problem {name}")));

@@ -1,4 +1,4 @@
-"""Records what a release does and stores, or replays all recordings. See tests/released/README.md."""
+"""Records what a release does and stores, or replays the last release. See tests/released/README.md."""
 
 import argparse
 import sys
@@ -45,24 +45,20 @@ def main() -> int:
         parser.error("pass --redis and --postgres, or --parts without `installations`")
     programs = Programs(options.program, options.filter, options.envoy)
     today = Today(programs, options.effective_rules, options.source, StorePrograms(options.redis, options.postgres))
-    latest, parts = releases.latest(), tuple(options.parts)
-    if not latest:
-        parser.error(f"{RELEASED} has no recording")
+    parts = tuple(options.parts)
     if options.action == "replay":
-        report = replay.judge(latest, replay.observe(today, latest, parts), parts)
+        last = releases.last()
+        report = replay.judge(last, replay.observe(today, last, parts), parts)
     elif options.action == "fleet":
         if not (options.release and options.redis and options.postgres):
             parser.error("a fleet needs --release, --redis and --postgres")
         old = Programs(options.release / "latchkey", options.release / "latchkey_plugin.wasm", options.envoy)
-        exceptions = latest.folder.with_name("fleet-exceptions.txt")
+        exceptions = releases.last().folder / "fleet-exceptions.txt"
         report = fleet.judge(old, today.programs, today.stores, exceptions)
     else:
         if not (options.into and options.redis and options.postgres) or set(parts) != set(PARTS):
             parser.error("a recording needs --into, --redis and --postgres, and has all parts")
-        version = options.into.name
-        if not releases.VERSION.fullmatch(version) or releases.order(version) <= releases.order(latest.version):
-            parser.error(f"{version} is not a version after {latest.version}")
-        report = recording.record(today, Release(version, options.into / "behaviour", latest))
+        report = recording.record(today, Release(options.into))
         if not report:
             dumps.record(today.programs, today.stores, today.source, options.into)
     for line in report:

@@ -10,7 +10,7 @@ from pathlib import Path
 import yaml
 from results import Results
 
-FILES = ("deploy/alerts.yaml", "deploy/status-alerts.yaml")
+FILE = "deploy/status-alerts.yaml"
 
 TOKEN = re.compile(r'\{[^}]*\}|\[[^\]]*\]|"[^"]*"|[\w:.]+|[=!<>]=|\S')
 
@@ -101,8 +101,7 @@ def labels(nodes: list[Node]) -> Labels:
 
 def run(root: Path) -> Results:
     results: Results = {}
-    groups = [group for file in FILES for group in yaml.safe_load((root / file).read_text())["groups"]]
-    for group in groups:
+    for group in yaml.safe_load((root / FILE).read_text())["groups"]:
         for rule in group["rules"]:
             if "alert" in rule:
                 # One value for all of them: a new label splits an alert, so it is a difference too.

@@ -144,16 +144,14 @@ class Terminal:
         return results
 
 
-def run(programs: Programs, latest: Release) -> Results:
+def run(programs: Programs, release: Release) -> Results:
     with Stage(programs) as stage:
-        terminal = Terminal(stage, latest.inputs()["orders.envoy.yaml"])
+        terminal = Terminal(stage, release.inputs / "orders.envoy.yaml")
         for order, status in ORDERS.items():
             terminal.order("/payments", f"order-{order}", status)
         results = probes(stage)
-        for release in latest.history():
-            # Each release's commands meet that release's files.
-            for file in release.inputs().values():
-                shutil.copy(file, stage.folder)
-            for line in release.own_lines("commands.txt"):
-                results |= terminal.follow(line)
+        for file in release.inputs.iterdir():
+            shutil.copy(file, stage.folder)
+        for line in release.lines("commands.txt"):
+            results |= terminal.follow(line)
         return results

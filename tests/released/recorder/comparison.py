@@ -8,7 +8,7 @@ import dangers
 import results
 from results import ABSENT, Results, is_same, without_files
 
-KINDS = ("correction", "security")
+GAIN = "users gain"
 SAFETY = "cannot pay twice"
 
 # What comes before the name of a header that the service gets.
@@ -43,9 +43,9 @@ def read_exceptions(text: str) -> tuple[dict[str, Excuse], list[str]]:
         if not line.startswith(" "):
             kind, _, reason = line.partition(":")
             explains_second_run = has_reason and kind == SAFETY and bool(reason.strip())
-            has_reason = explains_second_run or (kind in KINDS and bool(reason.strip()))
+            has_reason = explains_second_run or (kind == GAIN and bool(reason.strip()))
             if line and not has_reason:
-                mistakes.append(f"line {number}: write `correction: REASON` or `security: REASON`")
+                mistakes.append(f"line {number}: write `{GAIN}: REASON`")
             continue
         try:
             name, value = results.parse(line)
@@ -112,7 +112,7 @@ def compare(recorded: Results, newer: Results, exceptions: dict[str, Excuse]) ->
     report = forbidden(recorded, newer)
     if unexplained:
         report += [
-            "These results differ. Restore them, or paste them under `correction: REASON` or `security: REASON`:",
+            f"These results differ. Restore them, or paste them under `{GAIN}: REASON`:",
             *to_paste(unexplained),
         ]
     if second_runs:

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+import filling_fingerprints
 import filling_rules
 import filling_shop
 from client import PATIENCE_S, Response, send
@@ -74,6 +75,7 @@ class Filling:
         self.let_the_server_ask()
         self.share_access()
         self.send_events()
+        self.about["fingerprints"] = filling_fingerprints.leave_keys(self.gateway, self.stage.service)
         self.run_twice()
         self.observe()
         filling_shop.leave_sessions_and_keys(self.gateway, self.stage.service)

@@ -6,6 +6,7 @@ paths of `payments`, `orders` and `direct` are the same here.
 
 from typing import Any
 
+import filling_fingerprints
 import filling_shop
 
 Json = dict[str, Any]
@@ -48,6 +49,7 @@ ENFORCING = config(
     rule("flood", ttl_s=FLOOD_KEPT_S),
     rule("events", source="stripe-events", client={"fixed": "stripe"}),
     *filling_shop.RULES,
+    *filling_fingerprints.RULES,
 )
 
 # The rules of a second gateway, which is killed during a payment.

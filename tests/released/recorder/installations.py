@@ -15,7 +15,7 @@ from pathlib import Path
 
 import stores
 from client import PATIENCE_S, send
-from releases import Release
+from releases import RELEASED, Release
 from results import Results
 from stage import Programs, Stage
 from stores import Postgres, Redis, Store, StorePrograms
@@ -160,13 +160,16 @@ def observe(machine: Machine, folder: Path) -> Results:
     return found
 
 
-def run(programs: Programs, servers: StorePrograms, latest: Release) -> Results:
+def run(programs: Programs, servers: StorePrograms, last: Release) -> Results:
+    """Installations are stored data, so those of every release count."""
+    # A recording that is not finished is in another folder.
+    releases = {last, *(Release(folder.parent) for folder in RELEASED.glob("*/installations"))}
     found: Results = {}
     for kind in stores.KINDS:
         with Stage(programs, **UNSET) as stage:
             machine = Machine(stage, kind(stage, servers, []))
-            for release in latest.history():
-                if (folder := folder_of(release, kind)).exists():
-                    start = f"installations.{release.version}.{folder.name}"
-                    found |= {f"{start}.{name}": value for name, value in observe(machine, folder).items()}
+            for release in sorted(releases):
+                folder = folder_of(release, kind)
+                start = f"installations.{release.folder.name}.{folder.name}"
+                found |= {f"{start}.{name}": value for name, value in observe(machine, folder).items()}
     return found

@@ -1,4 +1,4 @@
-"""Gives today's version the inputs of all releases, and compares what it does with their results."""
+"""Gives today's version the inputs of the last release, and compares what it does with the recorded results."""
 
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -33,12 +33,12 @@ def part_of(name: str) -> str:
     return "requests" if start == "forwarded" else start
 
 
-def observe(today: Today, latest: Release, parts: tuple[str, ...] = PARTS) -> Results:
+def observe(today: Today, release: Release, parts: tuple[str, ...] = PARTS) -> Results:
     observers = {
-        "requests": lambda: gateways.run(today.programs, latest),
-        "commands": lambda: commands.run(today.programs, latest),
-        "installations": lambda: installations.run(today.programs, today.stores, latest),
-        "rules": lambda: rules.run(today.effective_rules, latest),
+        "requests": lambda: gateways.run(today.programs, release),
+        "commands": lambda: commands.run(today.programs, release),
+        "installations": lambda: installations.run(today.programs, today.stores, release),
+        "rules": lambda: rules.run(today.effective_rules, release),
         "alerts": lambda: alerts.run(today.source),
         "libraries": lambda: signatures.run(today.source),
     }
@@ -47,26 +47,12 @@ def observe(today: Today, latest: Release, parts: tuple[str, ...] = PARTS) -> Re
     return {name: value for it in running for name, value in it.result().items()}
 
 
-def judge(latest: Release, observed: Results, parts: tuple[str, ...] = PARTS) -> list[str]:
-    """Compares each release with the next one, and the latest with today's results. Returns a report.
-
-    So a difference needs an exception only in the last release before it.
-    """
+def judge(release: Release, observed: Results, parts: tuple[str, ...] = PARTS) -> list[str]:
+    """Returns the lines of a report, or none if all is well."""
     left_out = set(PARTS) - set(parts)
-    history = latest.history()
-    recordings = [
-        {name: value for name, value in release.results().items() if part_of(name) not in left_out}
-        for release in history
-    ]
-    report = []
-    for release, recorded, newer in zip(history, recordings, [*recordings[1:], observed], strict=True):
-        file = release.folder / "exceptions.txt"
-        exceptions, found = comparison.read_exceptions(file.read_text() if file.exists() else "")
-        exceptions = {name: it for name, it in exceptions.items() if part_of(name) not in left_out}
-        found += comparison.compare(recorded, newer, exceptions)
-        if release is not latest:
-            # Two harmless steps must not add up to a forbidden one.
-            found += comparison.forbidden(recorded, observed)
-        print(f"{release.version}: {len(recorded)} results ({', '.join(parts)}), {len(exceptions)} exceptions")
-        report += [f"{file}:", *found] if found else []
-    return report
+    recorded = {name: value for name, value in release.results().items() if part_of(name) not in left_out}
+    exceptions, report = comparison.read_exceptions(release.exceptions.read_text())
+    exceptions = {name: it for name, it in exceptions.items() if part_of(name) not in left_out}
+    report += comparison.compare(recorded, observed, exceptions)
+    print(f"{release.folder.name}: {len(recorded)} results ({', '.join(parts)}), {len(exceptions)} exceptions")
+    return [f"{release.exceptions}:", *report] if report else []

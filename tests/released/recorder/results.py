@@ -10,23 +10,13 @@ Results = dict[str, Any]
 # The value of a result that today's version does not have.
 ABSENT = "(absent)"
 
-# The second part of a name can say whose files were used, as in `requests.0.3.0.hold.valid`.
-TODAY = "today"
-FILES = re.compile(r"^(\w+)\.(today|\d+\.\d+\.\d+(?:\+today)?)\.")
+# The second part of a name can say whose files were used, as in `requests.today.hold.valid`.
+FILES = re.compile(r"^(requests|forwarded|installations)\.(release|today|upgrade|\d+\.\d+\.\d+)\.")
 
 
 def without_files(name: str) -> str:
     """For example `requests.hold.valid`."""
     return FILES.sub(r"\1.", name)
-
-
-def through_file(results: Results, version: str) -> Results:
-    """The results with today's Envoy file, under the names that they have with the file of `version`."""
-    renamed: Results = {}
-    for name, value in results.items():
-        if (start := FILES.match(name)) and start[2] == TODAY:
-            renamed[f"{start[1]}.{version}.{name[start.end():]}"] = value
-    return renamed
 
 
 def is_same(one: Any, other: Any) -> bool:

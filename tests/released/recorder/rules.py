@@ -15,4 +15,4 @@ def effective(program: Path, config: Path) -> Any:
 
 
 def run(program: Path, release: Release) -> Results:
-    return flatten("rules", effective(program, release.inputs()["defaults.json"]))
+    return flatten("rules", effective(program, release.inputs / "defaults.json"))

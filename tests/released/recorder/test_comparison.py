@@ -26,7 +26,7 @@ class Comparison(unittest.TestCase):
 
     def test_the_report_is_ready_to_paste(self):
         recorded, today = {"a": 1, "b": "x = y"}, {"b": "x = z"}
-        pasted = "\n".join(["correction: it was wrong", *compare(recorded, today, {})[1:]])
+        pasted = "\n".join(["users gain: it was wrong", *compare(recorded, today, {})[1:]])
         exceptions, mistakes = read_exceptions(pasted)
         self.assertEqual((compare(recorded, today, exceptions), mistakes), ([], []))
 
@@ -39,14 +39,14 @@ class Comparison(unittest.TestCase):
         self.assertIn("Delete", compare({"a": 1}, {"a": 1}, {"a": Excuse(2)})[0])
         self.assertIn("Delete", compare({"a": 1}, {"a": 1}, {"b": Excuse(2)})[0])
 
-    def test_an_exception_needs_a_kind_and_a_reason(self):
-        for head in ("", "security:\n", "feature: it is nicer\n", "security: a leak\n\n"):
+    def test_an_exception_needs_a_reason(self):
+        for head in ("", "users gain:\n", "it is nicer\n", "users gain: a leak\n\n"):
             exceptions, mistakes = read_exceptions(f"{head}  a = 2")
             self.assertEqual(exceptions, {})
             self.assertTrue(mistakes)
 
     def test_a_result_has_one_exception(self):
-        self.assertTrue(read_exceptions("security: a leak\n  a = 2\n  a = 3")[1])
+        self.assertTrue(read_exceptions("users gain: a leak\n  a = 2\n  a = 3")[1])
 
     def test_no_exception_lets_a_refused_request_run_unguarded(self):
         held = ["500 ran", "409 idempotency-outcome-unknown"]
@@ -72,7 +72,7 @@ class Comparison(unittest.TestCase):
     def test_an_exception_that_runs_what_was_replayed_says_why_it_cannot_pay_twice(self):
         recorded, today = {"requests.a": ["423 ran", "423 replayed"]}, {"requests.a": ["423 ran", "201 ran"]}
         line = '  requests.a = ["423 ran", "201 ran"]'
-        reason, why = "correction: a lock ends\n", "cannot pay twice: the service has not begun\n"
+        reason, why = "users gain: a lock ends\n", "cannot pay twice: the service has not begun\n"
         self.assertEqual(with_file(recorded, today, reason + why + line), "")
         for head in (reason, why, f"{reason}cannot pay twice:\n", reason + why + reason, f"{reason}{why}\n{reason}"):
             with self.subTest(head):
@@ -91,15 +91,15 @@ class Comparison(unittest.TestCase):
         self.assertEqual(compare(recorded, recorded | {"forwarded.today.new.headers.header.host": "localhost"}, {}), [])
 
     def test_one_exception_excuses_a_difference_with_all_envoy_files(self):
-        names = [f"requests.{files}.hold.valid" for files in ("0.3.0", "0.4.0", "0.3.0+today", "today")]
+        names = [f"requests.{files}.hold.valid" for files in ("release", "upgrade", "today")]
         recorded, today = dict.fromkeys(names, GUARDED), dict.fromkeys(names, REFUSED)
         _, *lines = compare(recorded, today, {})
         self.assertEqual([it.split()[0] for it in lines], ["#", "requests.hold.valid"])
-        pasted = "\n".join(["security: a leak", *lines])
+        pasted = "\n".join(["users gain: a leak", *lines])
         self.assertEqual(with_file(recorded, today, pasted), "")
         self.assertIn(names[0], with_file(recorded, today | {names[0]: ["401", "401"]}, pasted))
 
     def test_an_exception_with_an_envoy_file_excuses_no_other_file(self):
-        names = ["requests.0.4.0.hold.valid", "requests.today.hold.valid"]
+        names = ["requests.release.hold.valid", "requests.today.hold.valid"]
         report = compare(dict.fromkeys(names, GUARDED), dict.fromkeys(names, REFUSED), {names[0]: Excuse(REFUSED)})
         self.assertIn(names[1], report[-1])

@@ -4,91 +4,40 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import corpus
 import dumps
 import forwarded
-import gateways
-import recording
 import releases
 import replay
 from releases import Release
+from results import Results
 from stores import Entry
 
-GUARDED = ["201 ran", "201 replayed"]
-HELD = ["500 ran", "409 idempotency-outcome-unknown"]
+RECORDED: Results = {"rules.a": 1, "requests.today.a": ["201 ran", "201 replayed"]}
 
 
 class Recordings(unittest.TestCase):
-    def setUp(self):
+    def setUp(self) -> None:
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
-        self.root = Path(folder.name)
+        self.release = Release(Path(folder.name))
+        self.release.write_results(RECORDED)
+        self.release.exceptions.write_text("")
 
-    def record(self, version, observed, exceptions=""):
-        release = Release(version, self.root / version / "behaviour", releases.latest(self.root))
-        release.folder.mkdir(parents=True)
-        recording.write_differences(release, observed)
-        (release.folder / "exceptions.txt").write_text(exceptions)
-        return release
-
-    def judge(self, observed):
+    def judge(self, observed: Results, parts: tuple[str, ...] = replay.PARTS) -> str:
         with contextlib.redirect_stdout(io.StringIO()):
-            return "\n".join(replay.judge(releases.latest(self.root), observed))
+            return "\n".join(replay.judge(self.release, observed, parts))
 
-    def test_a_recording_keeps_only_what_differs(self):
-        self.record("0.9.0", {"rules.same": 1, "rules.changed": 1, "rules.gone": 1})
-        observed = {"rules.same": 1, "rules.changed": 2, "requests.today.a": GUARDED, "requests.0.10.0.a": GUARDED}
-        release = self.record("0.10.0", observed)
-        written = [line.split()[0] for it in release.folder.glob("results/*") for line in it.read_text().splitlines()]
-        self.assertCountEqual(written, ["rules.changed", "rules.gone", "requests.today.a"])
-        self.assertEqual(releases.latest(self.root).results(), observed)
+    def test_a_recording_has_every_result(self) -> None:
+        self.assertEqual(self.release.results(), RECORDED)
 
-    def test_a_later_difference_needs_one_exception(self):
-        self.record("0.1.0", {"rules.a": 1})
-        release = self.record("0.2.0", {"rules.a": 1})
-        self.assertIn("0.2.0", self.judge({"rules.a": 2}))
-        (release.folder / "exceptions.txt").write_text("correction: it was wrong\n  rules.a = 2")
-        self.assertEqual(self.judge({"rules.a": 2}), "")
+    def test_a_difference_needs_an_exception(self) -> None:
+        self.assertIn("rules.a = 2", self.judge(RECORDED | {"rules.a": 2}))
+        self.release.exceptions.write_text("users gain: it was wrong\n  rules.a = 2")
+        self.assertEqual(self.judge(RECORDED | {"rules.a": 2}), "")
 
-    def test_a_difference_between_two_releases_keeps_its_exception(self):
-        self.record("0.1.0", {"rules.a": 1})
-        self.record("0.2.0", {"rules.a": 2})
-        self.assertIn("0.1.0", self.judge({"rules.a": 2}))
-
-    def test_two_exceptions_do_not_add_up_to_a_forbidden_one(self):
-        self.record("0.1.0", {"requests.a": HELD}, 'correction: first\n  requests.a = ["500 ran", "500 replayed"]')
-        second = 'correction: second\ncannot pay twice: so we say\n  requests.a = ["500 ran", "201 ran"]'
-        self.record("0.2.0", {"requests.a": ["500 ran", "500 replayed"]}, second)
-        self.assertIn("No exception can", self.judge({"requests.a": ["500 ran", "201 ran"]}))
-
-
-class Inputs(unittest.TestCase):
-    def test_a_case_is_frozen_once_and_never_changes(self):
-        old = {"name": "valid", "rules": ["hold"]}
-        self.assertEqual(list(corpus.new_cases([old | {"rules": ["hold", "new"]}], [old])), [old | {"rules": ["new"]}])
-        with self.assertRaises(corpus.ChangedInput):
-            list(corpus.new_cases([old | {"answer": {"status": 500}}], [old]))
-
-    def test_an_old_command_is_repeated_for_a_new_file_and_never_adapted(self):
-        old = ["check exit check a.yaml", "settle exit keys settle a.csv"]
-        self.assertEqual(list(corpus.new_commands(old, old, {"a.yaml"}, "0.4.0")), [f"0.4.0.{old[0]}"])
-        with self.assertRaises(corpus.ChangedInput):
-            list(corpus.new_commands([f"{old[1]} --exported-at now"], old, set(), "0.4.0"))
-
-    def test_an_old_rule_never_changes(self):
-        old = {"rules": [{"name": "hold"}]}
-        corpus.check_rules_are_kept("main.json", old, {"rules": [{"name": "new"}, {"name": "hold"}]})
-        for new in ({"rules": [{"name": "hold", "ttl_s": 9}]}, old | {"mode": "observe"}):
-            with self.assertRaises(corpus.ChangedInput):
-                corpus.check_rules_are_kept("main.json", old, new)
-
-    def test_a_case_in_which_the_envoy_file_has_no_part_is_played_once(self):
-        def names(origins):
-            return [it.name() for it in gateways.ways(origins, "0.3.0", ["0.3.0", "0.4.0"])]
-
-        self.assertEqual(names(["release"]), ["0.3.0"])
-        self.assertEqual(names(["release", "today"]), ["0.3.0", "0.4.0", "today"])
-        self.assertEqual(names(["upgrade"]), ["0.3.0+today", "0.4.0+today"])
+    def test_a_replay_of_one_part_ignores_the_results_and_exceptions_of_the_others(self) -> None:
+        self.release.exceptions.write_text("users gain: it was wrong\n  rules.a = 2")
+        self.assertEqual(self.judge({"requests.today.a": RECORDED["requests.today.a"]}, ("requests",)), "")
 
 
 class Headers(unittest.TestCase):

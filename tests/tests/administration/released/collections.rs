@@ -10,6 +10,7 @@ use latchkey_tests::scenario::{OUTCOME_UNKNOWN, check_problem};
 use latchkey_tests::stage::Setup;
 use serde_json::{Value, json};
 
+use super::fingerprints::rules_for_fingerprints;
 use super::newer_collections::{Notifications, rule_for_events};
 use super::orders::rule_for_orders;
 use super::past::{self, Past, has};
@@ -42,6 +43,7 @@ impl Past {
         if self.has_orders() {
             self.keeps_its_orders(site).await?;
         }
+        self.matches_its_fingerprints(site).await?;
         let observed = retry(site, "/direct", &self.key("observed"), "ok").await?;
         ensure!(observed.status == 409, "an observed request ran again: {observed}");
         has(&get(site, &self.dump.about["operator"], "store").await?, &json!({ "loss": null }))?;
@@ -166,10 +168,10 @@ impl Past {
 async fn on_one_stage(proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<()>) {
     let rules = |setup: &mut Setup| {
         setup.rule("payments")["on_store_loss"] = "reject".into();
-        setup.filter["rules"]
-            .as_array_mut()
-            .context("no rules")?
-            .extend([rule_for_events(), rule_for_orders()].into_iter().chain(rules_for_the_shop()));
+        let rules = setup.filter["rules"].as_array_mut().context("no rules")?;
+        rules.extend([rule_for_events(), rule_for_orders()]);
+        rules.extend(rules_for_the_shop());
+        rules.extend(rules_for_fingerprints());
         Ok(())
     };
     with_rules(SQLITE, rules, proof).await;

@@ -3,6 +3,7 @@
 mod clock;
 mod collections;
 mod dumps;
+mod fingerprints;
 mod newer_collections;
 mod orders;
 mod past;

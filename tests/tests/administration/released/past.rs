@@ -25,13 +25,13 @@ pub(super) struct Past {
     pub(super) clock: Clock,
 }
 
-/// The releases that have such dumps. Their recordings also have their behaviour.
+/// The releases that have such dumps. The folders of the two builds before them are named after commits.
 pub(super) fn releases() -> Vec<String> {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let folders = std::fs::read_dir(released).unwrap().map(Result::unwrap);
-    let recorded = folders.filter(|folder| folder.path().join("behaviour").exists());
-    let mut names: Vec<_> = recorded.map(|it| it.file_name().into_string().unwrap()).collect();
-    assert!(names.len() >= 2, "a folder in tests/released is missing");
+    let mut names: Vec<_> = folders.map(|it| it.file_name().into_string().unwrap()).collect();
+    names.retain(|name| name.split('.').all(|number| number.parse::<u32>().is_ok()));
+    assert!(names.len() >= 7, "a folder in tests/released is missing");
     names.sort();
     names
 }

@@ -1,0 +1,120 @@
+SET statement_timeout = 0;
+SET lock_timeout = 0;
+SET idle_in_transaction_session_timeout = 0;
+SET client_encoding = 'UTF8';
+SET standard_conforming_strings = on;
+SELECT pg_catalog.set_config('search_path', '', false);
+SET check_function_bodies = false;
+SET xmloption = content;
+SET client_min_messages = warning;
+SET row_security = off;
+CREATE SCHEMA latchkey;
+CREATE FUNCTION latchkey.clock() RETURNS bigint
+    LANGUAGE sql
+    AS $$SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint$$;
+CREATE FUNCTION latchkey.list(kind smallint, after bytea, most bigint) RETURNS TABLE(name bytea, version bigint, value bytea)
+    LANGUAGE sql STABLE
+    SET enable_sort TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET enable_seqscan TO 'off'
+    AS $$
+    SELECT e.name, e.version, e.value FROM latchkey.entries AS e
+    WHERE e.collection = kind AND e.until IS NULL AND e.name > after
+    ORDER BY e.name LIMIT most
+$$;
+CREATE PROCEDURE latchkey.swap(IN patience text, IN kind smallint, IN names bytea[], IN deadlines bigint[], IN expected bigint[], IN new_versions bigint[], IN new_values bytea[], IN new_ends bigint[], IN counted integer[], IN counters text[], IN amounts bigint[], INOUT began bigint, INOUT ended bigint, INOUT versions bigint[], INOUT contents bytea[])
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    first_deadline bigint;
+    present record;
+BEGIN
+    LOOP
+        -- A new transaction, since the database may have another isolation level by default.
+        ROLLBACK;
+        SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+        IF current_setting('synchronous_commit') = 'off' THEN
+            SET LOCAL synchronous_commit = on;
+        END IF;
+        -- Plans are kept. One that is made for a small table must do when it has grown.
+        SET LOCAL enable_seqscan = off;
+        patience := set_config('lock_timeout', patience, true);
+        began := latchkey.clock();
+        first_deadline := 9223372036854775807;
+        versions := expected;
+        contents := array_fill(NULL::bytea, ARRAY[cardinality(names)]);
+        FOR i IN 1 .. cardinality(names) LOOP
+            CONTINUE WHEN deadlines[i] < began;
+            first_deadline := least(first_deadline, deadlines[i]);
+            LOOP
+                IF expected[i] <> 0 AND new_versions[i] = 0 THEN
+                    DELETE FROM latchkey.entries
+                    WHERE collection = kind AND name = names[i] AND version = expected[i];
+                    EXIT WHEN FOUND;
+                ELSIF expected[i] NOT IN (0, new_versions[i]) THEN
+                    UPDATE latchkey.entries
+                    SET version = new_versions[i], value = new_values[i], until = new_ends[i]
+                    WHERE collection = kind AND name = names[i] AND version = expected[i];
+                    EXIT WHEN FOUND;
+                END IF;
+                -- Waits until no other transaction writes to the name. If there is an entry, it
+                -- leaves no trace, so that many can read an entry at once.
+                INSERT INTO latchkey.entries (version, until, collection, name, value)
+                VALUES (new_versions[i], new_ends[i], kind, names[i], new_values[i])
+                ON CONFLICT DO NOTHING;
+                IF FOUND THEN
+                    IF expected[i] <> 0 OR new_versions[i] = 0 THEN
+                        DELETE FROM latchkey.entries WHERE collection = kind AND name = names[i];
+                    END IF;
+                    versions[i] := 0;
+                    EXIT;
+                END IF;
+                SELECT version, value INTO present
+                FROM latchkey.entries WHERE collection = kind AND name = names[i];
+                -- Otherwise it has just been deleted, or has just become the expected one.
+                IF present.version <> expected[i] OR present.version = new_versions[i] THEN
+                    versions[i] := present.version;
+                    contents[i] := present.value;
+                    EXIT;
+                END IF;
+            END LOOP;
+        END LOOP;
+        IF cardinality(counted) > 0 THEN
+            INSERT INTO latchkey.counts AS c (counter, n)
+            SELECT counter, sum(amount) FROM unnest(counted, counters, amounts) AS _ (i, counter, amount)
+            WHERE deadlines[i] >= began AND versions[i] = expected[i]
+            GROUP BY counter ORDER BY counter
+            ON CONFLICT (counter) DO UPDATE SET n = c.n + excluded.n;
+        END IF;
+        -- A write that had to wait may be too late now.
+        ended := latchkey.clock();
+        EXIT WHEN ended <= first_deadline;
+    END LOOP;
+END $$;
+SET default_tablespace = '';
+SET default_table_access_method = heap;
+CREATE TABLE latchkey.counts (
+    counter text NOT NULL,
+    n bigint NOT NULL
+);
+CREATE TABLE latchkey.entries (
+    version bigint NOT NULL,
+    until bigint,
+    collection smallint NOT NULL,
+    name bytea NOT NULL,
+    value bytea NOT NULL
+);
+CREATE TABLE latchkey.schema_version (
+    version integer NOT NULL
+);
+INSERT INTO latchkey.entries VALUES (3227698832919143264, NULL, 8, '\x0000000000000000000000000000000000000000000000000000000000000000', '\x017b226964223a31303430363933313138303135383134303732312c22626f726e5f7573223a313739393134323330373439343931372c2261745f7573223a313739393134323330373439343931382c2267617073223a5b5b313739393134323330373439343931372c313739393134323330373439343931385d5d2c226c6f7373223a6e756c6c2c22696e636f6d706c657465223a66616c73652c22646f756274735f746f6b656e735f6265666f72655f7573223a302c22636c6f636b5f7573223a313739393134323330373439343931377d');
+INSERT INTO latchkey.entries VALUES (-8512515419030934427, NULL, 4, '\xefc531db349f0000000000000000000000000000000000000000000000000000', '\x017b226964223a22656663353331646233343966222c226e616d65223a22616e6e61222c22726f6c65223a226f70657261746f72222c226d61795f7365655f626f64696573223a66616c73652c22637265617465645f61745f7573223a313739393134323330373630373430392c22657870697265735f61745f7573223a313830363931383330373630373430392c22646967657374223a2236303833333161626139343238616134653266343038333635666236623634336131636131383835613236666162333863353232633066383636366465396234227d0a31326562366630613732363062633464363131646632623338653238643634383166393635636633353261626662313932623063393130316431613763613764');
+INSERT INTO latchkey.entries VALUES (1150521322071633752, NULL, 3, '\xfff99bb089da7d43000000000000000000000000000000000000000000000000', '\x017b226e756d626572223a302c2261745f7573223a313739393134323330373632373533332c227068617365223a226f7574636f6d65222c22616374696f6e223a226372656174655f746f6b656e222c226163746f72223a22636f6d6d616e64206c696e65222c2261646472657373223a226c6f63616c222c2272657175657374223a22222c22726561736f6e223a22616e6e6120286f70657261746f7229222c227375626a656374223a22656663353331646233343966222c22666f726365223a66616c73657d');
+INSERT INTO latchkey.entries VALUES (-7481951481510049486, NULL, 17, '\xfff99bb08a4ee0ff000000000000000000000000000000000000000000000000', '\x017b2270726576696f7573223a6e756c6c2c22656e7472696573223a5b5b313739393134323330373632373730382c2264313765353564373266643734636566353634633435363232343666623433633266333134613437633632323862373966663736636563626263353264363964225d5d2c226e756d626572223a313739393134323330303030303030307d0a38313739666233396231633761363566306266323265616266336131303030346431383762333430303732616331663665313131303164386538663435623561');
+INSERT INTO latchkey.schema_version VALUES (1);
+ALTER TABLE ONLY latchkey.counts
+    ADD CONSTRAINT counts_pkey PRIMARY KEY (counter);
+ALTER TABLE ONLY latchkey.entries
+    ADD CONSTRAINT entries_pkey PRIMARY KEY (collection, name);
+CREATE INDEX ends ON latchkey.entries USING btree (until) WHERE (until IS NOT NULL);
+CREATE INDEX listed ON latchkey.entries USING btree (collection, name) WHERE (until IS NULL);
