@@ -18,8 +18,6 @@ pub const STATE_TIMEOUT_MAX_MS: u32 = 3_000;
 /// The shortest lease: twice the longest outage that a server does not notice, plus the error of
 /// its estimate of the store's clock. So an unnoticed outage cannot end a lease.
 pub(crate) const LEASE_MIN_MS: u64 = 5_000;
-/// 0.1.0 allowed leases this short. Such a lease is raised to [`LEASE_MIN_MS`].
-pub(crate) const LEASE_ACCEPTED_MIN_MS: u64 = 4_000;
 /// The longest lease: an hour. The keys of a dead gateway are blocked for this long.
 pub(crate) const LEASE_MAX_MS: u64 = 60 * 60 * 1_000;
 /// The longest retention of a key, 90 days: twice the longest that a payment provider documents.

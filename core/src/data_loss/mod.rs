@@ -18,7 +18,3 @@ pub use restore::{joined, ran_twice, replaces};
 pub use stamp::{Evictions, INTERVAL_US, LARGE_JUMP_US, STEADY_US, SeenStamp, StoreStamp};
 pub use trace::{Trace, suspect};
 pub use verdict::{Expected, Found, Verdict, judge};
-
-/// The name of [`StoreStamp`] up to 0.6.0.
-#[deprecated = "use `StoreStamp`"]
-pub type Stamp = StoreStamp;

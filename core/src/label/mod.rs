@@ -165,7 +165,3 @@ impl LabelledKey {
         }
     }
 }
-
-/// The name of [`LabelGroup`] up to 0.6.0.
-#[deprecated = "use `LabelGroup`"]
-pub type OrderHistory = LabelGroup;

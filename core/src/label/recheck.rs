@@ -61,7 +61,3 @@ pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdic
     }
     verdict
 }
-
-/// The name of [`LabelPeer`] up to 0.6.0.
-#[deprecated = "use `LabelPeer`"]
-pub type OrderKey = LabelPeer;

@@ -19,7 +19,6 @@
 
 pub mod attempts;
 pub mod counter;
-mod deprecated;
 pub(crate) mod execution;
 pub(crate) mod final_kind;
 mod history;
@@ -35,7 +34,6 @@ pub(crate) mod subject;
 pub(crate) mod terms;
 mod trail;
 
-pub use deprecated::mark;
 pub use execution::{ExecutionId, Fence};
 pub use final_kind::FinalKind;
 pub use history::{HISTORY_MAX, History, Past};

@@ -7,7 +7,6 @@
 //! are customers who share one session value, and differ only in their other cookies.
 
 use super::attempts::SERVICE_WORKS_US;
-pub use super::deprecated::Unseen;
 pub use super::subject::{CookieDigest, SessionRequest};
 use super::{ExecutionId, Fence, Record, Sealed, State, Subject};
 use crate::fingerprint::Candidate;

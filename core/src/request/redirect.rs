@@ -116,12 +116,6 @@ impl Delivery {
         plain.chain(with_transport).collect()
     }
 
-    /// The keyed digest of the request's method and body, which all hops of a redirect share.
-    #[must_use]
-    pub fn signed_content(&self, secret: &Secret) -> [u8; 32] {
-        secret.keyed(b"content", &self.content)
-    }
-
     /// The digests to store for a redirect: of this request, and of the request that may follow it.
     /// `None` if the response lets no further request run.
     #[must_use]

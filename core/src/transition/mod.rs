@@ -46,7 +46,6 @@
 
 mod answer;
 mod claim;
-mod deprecated;
 pub mod duplicates;
 mod forgery;
 mod handover;
@@ -64,7 +63,6 @@ pub mod swap;
 #[cfg(test)]
 mod tests;
 
-pub use deprecated::*;
 pub use other_keys::OtherKeysVerdict;
 pub use placeholder::apply_to_placeholder;
 pub use safeguard::Safeguard;

@@ -240,11 +240,3 @@ impl Usage {
         }
     }
 }
-
-/// The name of [`Location`] up to 0.6.0.
-#[deprecated = "use `Location`"]
-pub type Home = Location;
-
-/// The name of [`STRANGERS_PLACEHOLDER_REST_US`] up to 0.6.0.
-#[deprecated = "use `STRANGERS_PLACEHOLDER_REST_US`"]
-pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_PLACEHOLDER_REST_US;

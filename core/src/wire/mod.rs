@@ -37,7 +37,6 @@ pub mod record_v1;
 #[rustfmt::skip]
 pub mod state_v1;
 
-pub use deprecated::names::*;
 pub use deprecated::texts::is_refusal_of_form;
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;

@@ -6,7 +6,6 @@
 mod access_log;
 mod arriving;
 mod bodies;
-mod deprecated;
 mod headers;
 pub mod host;
 mod mailbox;

@@ -200,10 +200,3 @@ impl Labels {
         dropped
     }
 }
-
-/// The name of [`groups`] up to 0.6.0.
-pub mod orders {
-    /// The name of [`super::groups::LabelGroups`] up to 0.6.0.
-    #[deprecated = "use `LabelGroups`"]
-    pub type Orders = super::groups::LabelGroups;
-}

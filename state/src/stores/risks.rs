@@ -14,8 +14,6 @@ const SERVERS_MAX: usize = 256;
 pub enum StoreRisk {
     /// Redis has this `maxmemory-policy`, and so deletes keys when its memory is full.
     Evicts(String),
-    /// Deprecated. No store reports it, because an eviction is a loss of data.
-    HasEvicted,
     /// Redis does not show its `maxmemory-policy`, and its URL does not state it.
     UnknownPolicy,
     /// New connections fail with this error, as after a change of the password. Old connections may

@@ -8,11 +8,9 @@
 //! `audit_log` copies the audit log's rows that were written during the copy.
 
 mod audit_log;
-mod deprecated;
 mod filling;
 
 pub use audit_log::{copy_log_since, latest_block_number};
-pub use deprecated::*;
 pub use filling::Filling;
 
 use std::time::Duration;

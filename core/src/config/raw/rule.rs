@@ -167,9 +167,9 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) execute: Execute,
     /// If a gateway dies, its running keys stay blocked for this long. A gateway renews its leases, so this
     /// does not limit how long a request takes. Use 5,000 to 3,600,000 ms, and at least six times
-    /// `state.timeout_ms`. Values from 4,000 to 4,999 count as 5,000.
+    /// `state.timeout_ms`.
     #[serde(default = "Rule::lease_ms")]
-    #[cfg_attr(feature = "schema", schemars(range(min = LEASE_ACCEPTED_MIN_MS, max = LEASE_MAX_MS)))]
+    #[cfg_attr(feature = "schema", schemars(range(min = LEASE_MIN_MS, max = LEASE_MAX_MS)))]
     pub(in crate::config) lease_ms: u64,
     /// How long a key is kept after its last change, in seconds. A retry after this time runs again. Use at
     /// least as long as `lease_ms`, and at most 90 days. The default is one day, or 30 days with `once_per`.

@@ -38,7 +38,7 @@ fn a_configuration_error_names_the_field_and_its_valid_values() {
         with("/namespace", json!("")),
     ];
     insta::assert_snapshot!(cases.join("\n"), @r#"
-rules[0].lease_ms: 0 is out of range; it must be from 4000 to 3600000
+rules[0].lease_ms: 0 is out of range; it must be from 5000 to 3600000
 rules[0].lease_ms: -1 is invalid. Use a whole number in the field's range, without quotes
 rules[0].lease_ms: 15000 ms is longer than ttl_s (3 s). Decrease lease_ms or increase ttl_s
 rules[0].lease_ms: 15000 ms is too short, because one timeout of the server would end the lease. Use at least 18000 ms, six times state.timeout_ms

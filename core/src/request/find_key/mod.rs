@@ -5,7 +5,6 @@
 //! parts that make one composite key, with the id last: `["x-depot", "body:event.id"]`. A
 //! *spelling* is how a cookie's value is written: with or without `%` escapes.
 
-mod deprecated;
 mod label;
 mod order;
 mod session;

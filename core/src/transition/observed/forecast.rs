@@ -65,9 +65,6 @@ pub struct Forecast {
     pub finding: Option<Finding>,
     /// Whether the request has paid an order that was paid already.
     pub pays_again: bool,
-    /// Whether Envoy itself has retried the request, and the service has answered that retry.
-    /// Only programs for 0.7.0 read this field.
-    pub is_resent: bool,
     /// The id of the earlier request that used the same key or order. Empty if there is none.
     pub earlier_request_id: String,
 }
@@ -139,7 +136,6 @@ impl Forecast {
             cannot_tell: None,
             finding,
             pays_again,
-            is_resent: run.is_resent,
             earlier_request_id,
         }
     }

@@ -17,12 +17,10 @@
 //! | `unknown` | Which requests go into the list of duplicates. |
 
 mod claim;
-mod deprecated;
 pub(super) mod earlier;
 mod report;
 mod unknown;
 
-pub use deprecated::{Repeat, repeats};
 pub use unknown::Entry;
 
 use super::{Env, Step};

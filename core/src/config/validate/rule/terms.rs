@@ -4,14 +4,14 @@
 //! unknown outcome and blocks its retries, and `held_ttl_s` is its retention.
 
 use super::Field;
-use crate::bounds::{ATTEMPTS_MAX, LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS, LEASE_MIN_MS, TTL_MAX_S};
+use crate::bounds::{ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, TTL_MAX_S};
 use crate::config::{Execute, Rule, UpstreamKey, raw};
 use crate::questions::PATIENCE_US;
 use crate::record::{OnAmbiguous, Terms};
 
 pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
     let raw::Rule { lease_ms, ttl_s, held_ttl_s, .. } = *raw;
-    rule.at("lease_ms").range(lease_ms, LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS);
+    rule.at("lease_ms").range(lease_ms, LEASE_MIN_MS, LEASE_MAX_MS);
     let is_ttl_valid = rule.at("ttl_s").range(ttl_s, 1, TTL_MAX_S);
     rule.at("held_ttl_s").range(held_ttl_s, 1, TTL_MAX_S);
     rule.at("retry.attempts_max").range(raw.retry.attempts_max, 1, ATTEMPTS_MAX);
@@ -27,16 +27,12 @@ pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
         ));
     }
 
-    // A lease from `LEASE_ACCEPTED_MIN_MS` on is no error, but is raised to `LEASE_MIN_MS`.
-    let lease_us = lease_ms.clamp(LEASE_MIN_MS, LEASE_MAX_MS) * 1_000;
     Terms {
         on_ambiguous: raw.on_ambiguous,
         attempts_max: raw.retry.attempts_max,
-        lease_us,
-        // The lease may have been raised to its minimum, and the key must not expire before the
-        // lease.
-        ttl_us: lease_us.max(ttl_s.saturating_mul(1_000_000)),
-        held_ttl_us: lease_us.max(held_ttl_s.saturating_mul(1_000_000)),
+        lease_us: lease_ms.saturating_mul(1_000),
+        ttl_us: ttl_s.saturating_mul(1_000_000),
+        held_ttl_us: held_ttl_s.saturating_mul(1_000_000),
         // This depends on the client, so `Rule::terms_for` sets it for each request.
         strangers: None,
         derives_key: Some(raw.key.upstream != UpstreamKey::Client),

@@ -148,14 +148,6 @@ fn observe_mode_counts_an_orders_second_success_as_a_second_payment_with_any_key
 }
 
 #[test]
-fn a_forecast_says_whether_envoy_has_resent_its_request() {
-    for is_resent in [false, true] {
-        let request = ObservedRun { is_resent, ..run(key_claim(1, HOLD), "201") };
-        assert_eq!(Store::new().observes(request)[0].forecast.is_resent, is_resent);
-    }
-}
-
-#[test]
 fn an_observed_order_can_be_described_for_older_servers() {
     use crate::wire::state_v1::{Observation, OrderResult};
 
