@@ -2,7 +2,7 @@
 
 mdBook does the work. Before it, this script brings in the files that pages link to outside of `docs/`.
 After it, this script removes what the server's security policy forbids, which is scripts and styles inside a page,
-and what browsers complain about. It also adds a redirect for each page that has moved.
+and what browsers complain about.
 """
 
 import hashlib
@@ -16,8 +16,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 DOCS = ROOT / "docs"
-# mdBook builds only the pages in its menu. So this script adds these, and `site.css` hides their entries.
-OUTSIDE_THE_MENU = [DOCS / "architecture.md", *sorted(DOCS.glob("from-*.md"))]
+# mdBook builds only the pages in its menu. So this script adds this page, and `site.css` hides its entry.
+OUTSIDE_THE_MENU = "architecture.md"
 
 # The server sends the files in this folder as plain text.
 COPIES = "repository"
@@ -28,8 +28,6 @@ COMMENT = re.compile(rf"(?P<code>{CODE})|(?s:<!--.*?-->)")
 INLINE_SCRIPT = re.compile(r"<script>(.*?)</script>", re.DOTALL)
 LANGUAGE = re.compile(r'<code class="language-(\w+)"')
 STYLE_ATTRIBUTE = re.compile(r'(<\w+(?: [\w-]+="[^"]*")*) style="')
-MOVED_PAGE = re.compile(r"^\| ([\w-]+)\.md \| (.*) \|$", re.MULTILINE)
-PAGE_LINK = re.compile(r"\[(.*?)\]\(([\w-]+)\.md(#[\w-]+)?\)")
 
 
 class Sources:
@@ -50,9 +48,7 @@ class Sources:
             summary.write("\n# From the repository\n\n")
             for source, name in sorted(self.extra_pages.items()):
                 summary.write(f"* [{source.relative_to(ROOT)}]({name})\n")
-            for page in OUTSIDE_THE_MENU:
-                title = page.read_text().splitlines()[0].removeprefix("# ")
-                summary.write(f"* [{title}]({page.name})\n")
+            summary.write(f"* [Architecture]({OUTSIDE_THE_MENU})\n")
 
     def write_page(self, name: str, text: str, links_start_at: Path) -> None:
         def with_address(found: re.Match[str]) -> str:
@@ -135,17 +131,6 @@ def unmark_unknown_languages(site: Path) -> None:
         page.write_text(LANGUAGE.sub(if_known, page.read_text()))
 
 
-def add_redirects(site: Path) -> None:
-    """Uses the table in `upgrading.md`, which also serves those who read the manual in the repository."""
-    script = write_script(site, "moved", (HERE / "moved.js").read_text())
-    for name, new_places in MOVED_PAGE.findall((DOCS / "upgrading.md").read_text()):
-        links = PAGE_LINK.sub(r'<a href="\2.html\3">\1</a>', new_places)
-        (site / f"{name}.html").write_text(
-            '<!DOCTYPE html>\n<html lang="en"><meta charset="utf-8"><title>Page moved</title>\n'
-            f'<p>This page has moved. See {links}.</p>\n<script src="{script}"></script></html>\n'
-        )
-
-
 def main(mdbook: Path, site: Path) -> None:
     with tempfile.TemporaryDirectory() as temporary:
         book = Path(temporary)
@@ -166,7 +151,6 @@ def main(mdbook: Path, site: Path) -> None:
     remove_inline_code(site)
     remove_unload_handler(site)
     unmark_unknown_languages(site)
-    add_redirects(site)
 
 
 if __name__ == "__main__":

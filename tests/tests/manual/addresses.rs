@@ -51,15 +51,14 @@ const PUBLIC: [&str; 40] = [
 ];
 
 /// Names that look like addresses: types of problems (RFC 9457, 3.1.1), types in Envoy, the dialects of
-/// JSON Schema, and the former default account for images, which we warn about.
-const NAMES: [&str; 8] = [
+/// JSON Schema, and an account for images that is not ours, which the upgrade page warns about.
+const NAMES: [&str; 7] = [
     "\"type\": \"https://latchkey.dev/problems/",
     "type: https://latchkey.dev/problems/",
     "TYPE_BASE: &str = \"https://latchkey.dev/problems/",
     "type.googleapis.com/",
     "http://json-schema.org/draft-07/schema",
     "https://json-schema.org/draft/2020-12/schema",
-    "OLD_DEFAULT: &str = \"ghcr.io/latchkey/filter",
     "`ghcr.io/latchkey`",
 ];
 
@@ -180,44 +179,12 @@ fn every_address_leads_somewhere() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where the site redirects an address to, if its page has moved. `xtask/site/moved.js` chooses in the same way.
-fn redirect(address: &str) -> Option<String> {
-    let (page, anchor) = address.split_once('#').unwrap_or((address, ""));
-    let mut rows = include_str!("../../../docs/upgrading.md").lines();
-    let row = rows.find(|row| row.starts_with(&format!("| {page} |")))?;
-    let links: Vec<_> = row.split("](").skip(1).filter_map(|rest| rest.split(')').next()).collect();
-    let same_anchor = links.iter().find(|link| link.ends_with(&format!("#{anchor}")));
-    let new_page = same_anchor.or_else(|| links.first())?.split('#').next()?;
-    Some(format!("{new_page}#{anchor}"))
-}
-
-#[test]
-fn the_addresses_that_releases_print_still_lead_somewhere() {
-    let contents = Path::new(ROOT).join("docs/SUMMARY.md");
-    for address in include_str!("released.txt").lines().filter(|line| !line.starts_with('#')) {
-        let target = redirect(address).unwrap_or_else(|| address.to_owned());
-        assert!(
-            exists(&contents, &target),
-            "{address} is gone. Keep its anchor, or list its page as moved in docs/upgrading.md"
-        );
-    }
-}
-
-#[test]
-fn no_redirect_replaces_a_page() -> anyhow::Result<()> {
-    for (file, _) in pages()? {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        assert_eq!(redirect(&name), None, "docs/upgrading.md lists {name} as moved");
-    }
-    Ok(())
-}
-
 #[test]
 fn missing_downloads_images_pages_and_headings_are_found() {
     let readme = Path::new(ROOT).join("README.md");
     for dead in [
         "curl -fLO https://github.com/latchkey/latchkey/releases/latest/download/compose.yaml",
-        "`--filter ghcr.io/latchkey/filter:0.1.0`",
+        "`--filter ghcr.io/latchkey/filter:latest`",
         "<https://latchkey.dev/problems/idempotency-key-missing>",
         "Start with `core/src/missing.rs`.",
         "| `moved/` | a folder |",
@@ -233,7 +200,7 @@ fn missing_downloads_images_pages_and_headings_are_found() {
 fn dead_ends_in_manifests_and_messages_are_found() {
     for dead in [
         "home: https://github.com/latchkey/latchkey",
-        "image: ghcr.io/latchkey/latchkey:0.2.0",
+        "image: ghcr.io/latchkey/latchkey:latest",
         "Maintainer: Latchkey <maintainers@latchkey.dev>",
         "# docs/missing.md explains it.",
         r#"bail!("See docs/install.md#missing.\n")"#,

@@ -1,6 +1,5 @@
 //! The commands on the manual's pages work, and print what the pages show. `tests/pages/` runs them.
 
-use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +8,6 @@ use latchkey_tests::manual::{ROOT, pages};
 use latchkey_tests::tools::{self, Tools, can_run, fetched, output, program};
 
 const SUMMARY: &str = include_str!("../../../docs/SUMMARY.md");
-const UPGRADING: &str = include_str!("../../../docs/upgrading.md");
 const CONTRIBUTING: &str = include_str!("../../../CONTRIBUTING.md");
 
 const NAMESPACES: [&str; 8] =
@@ -127,18 +125,13 @@ fn in_docs(name: &str) -> PathBuf {
 
 #[test]
 fn every_page_is_in_the_contents_once_or_has_its_link_outside_the_menu() -> anyhow::Result<()> {
-    let mut outside: BTreeSet<_> =
-        listed(UPGRADING).into_iter().filter(|link| link.starts_with("from-")).collect();
     assert!(listed(CONTRIBUTING).contains(&"docs/architecture.md"));
-    outside.insert("architecture.md");
-    let contents: Vec<_> = listed(SUMMARY).into_iter().chain(outside).map(in_docs).collect();
+    let contents: Vec<_> =
+        listed(SUMMARY).into_iter().chain(["architecture.md"]).map(in_docs).collect();
     let mut wrong: Vec<_> = pages()?.into_iter().map(|(file, _)| file).collect();
     wrong.retain(|file| file.starts_with(in_docs("")) && !file.ends_with("SUMMARY.md"));
     wrong.retain(|file| contents.iter().filter(|it| *it == file).count() != 1);
-    assert!(
-        wrong.is_empty(),
-        "list these once in docs/SUMMARY.md, but an upgrade page only in docs/upgrading.md: {wrong:#?}"
-    );
+    assert!(wrong.is_empty(), "list these once in docs/SUMMARY.md: {wrong:#?}");
     Ok(())
 }
 

@@ -83,7 +83,7 @@ async fn search_finds_the_right_page() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_link_of_the_site_and_of_the_alerts_leads_to_its_heading() -> Result<()> {
     let site = Site::open().await?;
-    let alerts = include_str!("../../../deploy/alerts.yaml").lines();
+    let alerts = include_str!("../../../deploy/status-alerts.yaml").lines();
     let runbooks: Vec<_> =
         alerts.filter_map(|it| it.trim().strip_prefix("runbook: docs/")).collect();
     assert!(!runbooks.is_empty());
@@ -93,16 +93,15 @@ async fn every_link_of_the_site_and_of_the_alerts_leads_to_its_heading() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_menu_hides_only_the_upgrade_pages_and_the_architecture() -> Result<()> {
+async fn the_menu_hides_only_the_architecture() -> Result<()> {
     let site = Site::open().await?;
     let entries = "[...document.querySelectorAll('#mdbook-sidebar a[href$=\".html\"]')]
         .map(link => [link.pathname.split('/').pop(), getComputedStyle(link.closest('li')).display])";
     let entries: Vec<(String, String)> =
         serde_json::from_value(site.page.evaluate(entries).await?)?;
-    assert!(entries.iter().any(|(page, _)| page == "from-0.6.0.html"), "{entries:?}");
+    assert!(entries.iter().any(|(page, _)| page == "architecture.html"), "{entries:?}");
     for (page, display) in entries {
-        let is_outside = page.starts_with("from-") || page == "architecture.html";
-        assert_eq!(display == "none", is_outside, "{page}");
+        assert_eq!(display == "none", page == "architecture.html", "{page}");
     }
     Ok(())
 }

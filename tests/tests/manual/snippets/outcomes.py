@@ -45,14 +45,6 @@ class Statuses(Case):
         self.runs_once("key", {"amount": 1250})
         self.holds("without-header", reply=Reply(rollback.status))
 
-    def test_the_statuses_of_older_releases_repeat_no_crash(self):
-        for text in [
-            inline("docs/from-0.2.0.md", '"outcomes": { "retryable": [408], "final": [444, 460, 499, 507, 511, 520] }'),
-            inline("docs/from-0.3.0.md", '"outcomes": { "retryable": [429] }'),
-        ]:
-            self.guard(text)
-            self.protects()
-
     def test_the_advised_retry_policies_repeat_no_crash(self):
         for conditions in [
             inline("docs/check.md", "connect-failure,refused-stream,reset-before-request"),
