@@ -21,7 +21,7 @@
 //! | [`reports`] | Conflicts, clients' reports, findings of observe mode and refused webhooks. | HTTP |
 //! | [`budgets`] | Grants retry tokens, in front of the driver. | HTTP |
 //! | [`endpoint`] | What gateways call, and their tokens. | operators |
-//! | [`transfer`], `migration`, [`open`](mod@open), `faulty` | Copies, backups and restores. The format of the first release. Opening a store by its URL. A store that fails on demand, for tests. | |
+//! | [`transfer`], [`old_records`], [`open`](mod@open), `faulty` | Copies, backups and restores. What earlier releases have stored. Opening a store by its URL. A store that fails on demand, for tests. | |
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(feature = "remote"), allow(dead_code))]
@@ -41,7 +41,7 @@ pub mod faulty;
 mod formats;
 mod incidents;
 pub mod labels;
-mod migration;
+pub mod old_records;
 pub mod open;
 pub mod reports;
 pub mod search;

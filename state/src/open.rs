@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::old_records::migration;
 #[cfg(feature = "remote")]
 use crate::stores::postgres::PostgresStore;
 #[cfg(feature = "remote")]
 use crate::stores::redis::RedisStore;
 use crate::stores::sqlite::SqliteStore;
 use crate::stores::sqlite::schema::OpenFileError;
-use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl, migration};
+use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl};
 
 /// What a store's URL looks like, for errors and help.
 pub const FORMS: &str = "sqlite:<file>, postgres://<host>/<database> or rediss://<host>:<port>";

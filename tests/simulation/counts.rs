@@ -89,10 +89,7 @@ impl World {
         if is_lost {
             unavailable
         } else {
-            Upstream::answer(
-                200,
-                &ObservationsReply { knows_orders: true, counts_once: true }.encode_to_vec(),
-            )
+            Upstream::answer(200, &ObservationsReply { counts_once: true }.encode_to_vec())
         }
     }
 

@@ -61,8 +61,8 @@ pub(crate) struct Server {
     pub(crate) plane: AdminPlane,
     pub(crate) driver: Arc<Driver>,
     pub(crate) endpoint: Endpoint,
-    /// Whether a release before 0.6.0 answers its next call, as during an upgrade. That release refuses claims
-    /// without their deliveries, and applies the rest.
+    /// Whether it answers its next call like a server that is too old: it refuses claims without their
+    /// deliveries, and applies the rest.
     pub(crate) is_older: bool,
     gateway_routes: Router,
     output: Sender<Output>,

@@ -94,8 +94,8 @@ fn apply_defaults(rule: &raw::Rule, written: &mut Value, mut defaults: Value) {
 /// The defaults under `one_at_a_time`. `part` is that setting's value, such as `cookie:sessionid`.
 fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
     // Only requests with the same credentials share a response. If the session's id is no secret,
-    // as with a cart's number, the cookies must match too. These are the headers that 0.6.0
-    // compared. The filter adds each request's other credentials (`identifying_headers`).
+    // as with a cart's number, the cookies must match too. The filter adds each request's other
+    // credentials (`identifying_headers`).
     let is_secret = part.parse().is_ok_and(|part: Part| part.is_credential());
     let credentials: &[&str] =
         if is_secret { &["authorization"] } else { &["authorization", "cookie"] };

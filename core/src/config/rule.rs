@@ -134,7 +134,7 @@ pub struct KeyRule {
     /// Alternative lists of request parts that make up the key. The first list whose parts are all
     /// present is used. `key.query` is one list with one part.
     pub forms: Vec<Vec<Part>>,
-    /// The request part from which version 0.2.0 read the event id of this rule's webhook sender.
+    /// The one request part that old keys of this rule's webhook sender consist of.
     pub first_id: Option<Part>,
     /// Whether a key is unique per client, per endpoint or per URL.
     pub scope: KeyScope,

@@ -61,8 +61,8 @@ pub struct StoreStamp {
     pub loss: Option<Loss>,
     /// Whether copying another store's data into this store has begun, but not finished.
     pub incomplete: bool,
-    /// The store to which this one's data has moved. `incomplete` is set too, so that versions up
-    /// to 0.6.0 refuse it.
+    /// The store to which this one's data has moved. `incomplete` is set too, so that a move
+    /// back may replace this store's entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
     /// Admin tokens created before this time are distrusted, because the store may have lost their
@@ -77,8 +77,7 @@ pub struct StoreStamp {
     /// A server that starts resumes this countdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_doubt_left_us: Option<u64>,
-    /// The evictions that servers have seen, so that a restart hides none. Older servers drop this
-    /// field.
+    /// The evictions that servers have seen, so that a restart hides none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) evictions: Evictions,
 }

@@ -4,7 +4,7 @@
 //! The setting `normalize: ["multipart"]` covers every multipart body, and the comment on
 //! [`Format::Multipart`] describes that setting for users. In the code, it takes two formats, and a
 //! request gets a fingerprint with each. `Multipart` only strips the boundary from the lines of a
-//! `multipart/form-data` body (an *upload*), as 0.3.0 did. [`Format::MultipartByParts`] parses the
+//! `multipart/form-data` body (an *upload*). [`Format::MultipartByParts`] parses the
 //! parts, so it also handles nesting, other subtypes and excluded fields.
 
 use super::json::media_type;
@@ -28,7 +28,7 @@ pub enum Format {
     Multipart,
     /// The order and the escapes of fields can differ, in forms of up to 64 KiB.
     Form,
-    /// Normalizes every multipart body, whereas `Multipart` handles only uploads without nesting, as in 0.3.0.
+    /// Normalizes every multipart body, whereas `Multipart` handles only uploads without nesting.
     /// This format cannot be configured: [`super::Recipe::variants`] selects it.
     #[serde(skip)]
     MultipartByParts,
@@ -136,7 +136,7 @@ fn decoded_field(field: &[u8]) -> (Vec<u8>, Option<Vec<u8>>) {
 }
 
 /// Whether the body needs [`Format::MultipartByParts`], because [`Format::Multipart`] cannot fully normalize it.
-pub(super) fn needs_parts(request: &Parts<'_>, excluded: &[String]) -> bool {
+pub(crate) fn needs_parts(request: &Parts<'_>, excluded: &[String]) -> bool {
     let Parts { content_type, content_encoding, body, .. } = *request;
     let media_type = media_type(content_type);
     if !media_type.starts_with(b"multipart/") || !content_encoding.is_empty() {

@@ -18,13 +18,13 @@ use super::{
 /// computed.
 #[derive(Clone, Debug)]
 pub struct Framed {
-    pub(super) version: u32,
-    pub(super) bytes: Vec<u8>,
-    pub(super) host: HostMode,
+    pub(crate) version: u32,
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) host: HostMode,
     /// The offset in `bytes` at which the host belongs. `None` if nothing is hashed.
-    pub(super) host_at: Option<usize>,
+    pub(crate) host_at: Option<usize>,
     /// The offset in `bytes` at which the body's length and the body begin.
-    pub(super) body_at: usize,
+    pub(crate) body_at: usize,
 }
 
 /// The form in which a body is hashed: raw bytes, canonical JSON, or the digest of a large body.
@@ -52,8 +52,7 @@ impl Framed {
     }
 
     /// Drops the body from the fingerprint's hash input, to save memory. What remains is only good
-    /// for [`Self::as_at_first`], which rebuilds the hash input in the format of Latchkey's first
-    /// release.
+    /// for [`Self::as_at_first`], which rebuilds the hash input in the first format.
     pub fn drop_body(&mut self) {
         self.bytes.truncate(self.body_at);
         self.bytes.shrink_to_fit();

@@ -12,10 +12,9 @@
 //! rule can change while its keys are in use.
 
 mod cookie;
-mod first;
-mod format;
+pub(crate) mod format;
 mod frame;
-mod json;
+pub(crate) mod json;
 pub(crate) mod multipart;
 mod query;
 mod recipe;
@@ -34,14 +33,13 @@ use subtle::ConstantTimeEq;
 
 /// The version of a fingerprint with the body's bytes in it. A change of parts or framing needs
 /// a new number.
-const VERSION_RAW: u32 = 1;
+pub(crate) const VERSION_RAW: u32 = 1;
 
-/// The version of a fingerprint with the body's JSON value in it. Version 2 was the first release's
-/// way to hash JSON.
-const VERSION_JSON: u32 = 3;
+/// The version of a fingerprint with the body's JSON value in it. Old keys have the version 2.
+pub(crate) const VERSION_JSON: u32 = 3;
 
 /// The version of a fingerprint with the BLAKE3 digest of a large body in it.
-const VERSION_LARGE: u32 = 4;
+pub(crate) const VERSION_LARGE: u32 = 4;
 
 /// The fingerprint format version for JSON bodies whose numbers are compared by value, so `1.0`
 /// equals `1`.
@@ -85,8 +83,8 @@ pub struct Candidate {
     pub fingerprint: Fingerprint,
     /// What every execution of the key sends to the upstream as `Idempotency-Key`.
     pub derived_key: String,
-    /// The [`Recipe::checksum`] of the fingerprint's settings, or 0 if an older version made the
-    /// fingerprint.
+    /// The [`Recipe::checksum`] of the fingerprint's settings, or 0 if it is unknown, as in old
+    /// records.
     pub recipe: u32,
 }
 

@@ -1,12 +1,10 @@
-//! A fingerprint's settings (its *recipe*), their checksum, and their variants for older keys.
+//! A fingerprint's settings (its *recipe*), and their checksum.
 //!
 //! A *fingerprint* is a digest of the parts of a request that a retry must repeat. Each key stores
 //! its recipe's checksum. If a retry's fingerprint differs, that tells a different request from a
 //! changed rule.
 
-use std::borrow::Cow;
-
-use super::{Format, Parts, format, json};
+use super::Format;
 
 /// How bodies are compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -61,10 +59,10 @@ pub struct Recipe {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DottedNames {
     /// Whether the fingerprint leaves out an excluded JSON member whose name has a dot.
-    pub(super) are_excluded: bool,
+    pub(crate) are_excluded: bool,
     /// Whether excluding JSON members with a dot in their name changes the checksum of the fingerprint
-    /// settings. Latchkey 0.5.0 excluded such members, but stored the same checksum as 0.4.0.
-    pub(super) is_in_checksum: bool,
+    /// settings.
+    pub(crate) is_in_checksum: bool,
 }
 
 impl Recipe {
@@ -85,60 +83,6 @@ impl Recipe {
         }
 
         Some(Self { headers: [self.headers.clone(), missing].concat(), ..self.clone() })
-    }
-
-    /// Variants of these fingerprint settings, for compatibility with older releases. A new key uses the first.
-    ///
-    /// Under `normalize: ["multipart"]`, 0.3.0 compared a multipart batch request by its bytes, and its keys must
-    /// still match. So comparing part by part is a second variant. It comes first only for requests that need it,
-    /// because a 0.3.0 filter answers 503 to the retries of keys stored that way. Another variant exists because
-    /// 0.4.0 did not exclude JSON members with a dot in their name.
-    #[must_use]
-    pub fn variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
-        let mut variants = self.multipart_variants(request);
-        let reads_json = matches!(self.body, BodyMode::Json | BodyMode::JsonValues);
-        if !reads_json || !self.body_exclude.iter().any(|path| path.contains('.')) {
-            return variants;
-        }
-
-        // For `body_exclude: ["meta.ts"]`: whether this body may have a member named `meta.ts`. If
-        // so, the variants that exclude it come first.
-        let are_excluded = json::is_json(request.content_type)
-            && self.body_exclude.iter().any(|path| json::may_have_dotted_name(request.body, path));
-        let current = self.with_dotted_names(DottedNames { are_excluded, is_in_checksum: true });
-        if are_excluded {
-            let as_in_0_5 =
-                self.with_dotted_names(DottedNames { are_excluded, is_in_checksum: false });
-            variants.splice(..0, [current, as_in_0_5]);
-        } else {
-            // Also fingerprint with dotted JSON member names excluded, because the key's first
-            // request may have had one. Otherwise no settings checksum would match the stored one,
-            // and a reused key would look like a rule change.
-            variants.push(current);
-        }
-        variants
-    }
-
-    fn with_dotted_names(&self, dotted_names: DottedNames) -> Cow<'_, Self> {
-        Cow::Owned(Self { dotted_names, ..self.clone() })
-    }
-
-    /// These settings, and under `normalize: ["multipart"]` also those that compare part by part.
-    /// The one that a new key should use comes first.
-    fn multipart_variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
-        if !self.normalize.contains(&Format::Multipart) || self.body == BodyMode::Ignore {
-            return vec![Cow::Borrowed(self)];
-        }
-
-        let mut by_parts = self.clone();
-        by_parts.normalize.retain(|format| *format != Format::Multipart);
-        by_parts.normalize.push(Format::MultipartByParts);
-
-        if format::needs_parts(request, &self.body_exclude) {
-            vec![Cow::Owned(by_parts), Cow::Borrowed(self)]
-        } else {
-            vec![Cow::Borrowed(self), Cow::Owned(by_parts)]
-        }
     }
 
     /// A checksum (FNV-1a) that tells fingerprint settings apart. It is stored with keys, and never 0.

@@ -66,8 +66,7 @@ pub(crate) fn placeholder(key: &str) -> Option<&'static str> {
 /// The template that `key` looks like, such as `{{...}}` for `{{order-17}}`.
 ///
 /// Such a key may be unique, so it is accepted. But its request never bypasses the duplicate check,
-/// even under a rule that fails open: 0.3.0 refused such keys, and an upgrade must not let a
-/// refused request run unchecked.
+/// even under a rule that fails open, because every request of that client may have this key.
 #[must_use]
 pub fn template(key: &str) -> Option<&'static str> {
     TEMPLATES.iter().find(|shape| inside(key, shape).is_some()).map(|shape| shape.shown)

@@ -107,7 +107,7 @@ pub struct LabelledKey {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_order: bool,
     /// The method and path of the key's successful request, which distinguish a payment from its
-    /// capture. Empty if an older server indexed the key.
+    /// capture. Empty in an old entry.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request: String,
 }

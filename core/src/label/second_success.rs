@@ -103,7 +103,7 @@ fn request_of<'k>((key, record): &'k Key<'_>) -> &'k str {
     record.map_or(&key.request, |record| &record.subject.request)
 }
 
-/// Whether two orders' ids are the same UUID, ignoring letter case. Older filters send no digest of
+/// Whether two orders' ids are the same UUID, ignoring letter case. Old records have no digest of
 /// the lower-case id, so the labels are compared too.
 fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
     // Both orders are in one label's list, which ignores case. So labels that differ do so only in

@@ -14,7 +14,7 @@ pub enum Detour {
     Name(usize),
     /// Claim again with the host spelled as in the record's [`crate::record::Subject::host`].
     Host(String),
-    /// Claim again with the fingerprint format of Latchkey's first release, which the record may
+    /// Claim again with the first format of fingerprints, which the record may
     /// have.
     FirstFraming,
     /// Claim again with [`super::Claim::deliveries`], the digests that this record needs to

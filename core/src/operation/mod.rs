@@ -5,7 +5,6 @@
 //! An *execution* is a gateway's work on one request. Its right lasts for a *lease*. Its *fence*,
 //! or fencing token, is a number that rises with each attempt of the key.
 
-mod deprecated;
 mod detour;
 mod operator;
 mod reply;
@@ -173,14 +172,13 @@ impl Claim {
             terms,
             subject: self.subject.clone(),
             gateway: self.gateway.clone(),
-            is_late: false,
         }
     }
 }
 
 /// Whether `candidate` is known to be made with the same fingerprint settings as `stored`.
 fn has_same_recipe(candidate: &Candidate, stored: &Candidate) -> bool {
-    // A `recipe` of 0 is unknown: older versions stored none.
+    // A `recipe` of 0 is unknown: old records have none.
     stored.recipe != 0 && candidate.recipe == stored.recipe && candidate.is_comparable(stored)
 }
 
@@ -205,9 +203,6 @@ pub struct Ticket {
     pub subject: Subject,
     /// Which gateway runs the execution.
     pub gateway: String,
-    /// Whether the execution has reported before, and now brings the upstream's late answer: after
-    /// its timeout, or at the end of a streamed response.
-    pub is_late: bool,
 }
 
 impl Ticket {

@@ -110,8 +110,7 @@ pub enum Verdict<O = Sealed> {
     Asking {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
-        /// Whether a gateway also listens for a late answer. Servers up to 0.7.0 do not tell
-        /// gateways.
+        /// Whether a gateway also listens for a late answer.
         has_open_call: bool,
     },
     /// The key belongs to another request.

@@ -7,8 +7,6 @@
 //! current try.
 //!
 //! This file also computes the name under which any record is stored: its [`Identity`].
-//!
-//! An order's operations and records have forms that older servers refuse.
 
 pub use super::subject::OrderDigest;
 use super::{ExecutionId, Fence, Record, State, Subject};
@@ -104,13 +102,6 @@ impl Identity {
 }
 
 impl Subject {
-    /// Whether a server of 0.5.0 would misread this key's operations and record. If so, they use a
-    /// format that it rejects.
-    #[must_use]
-    pub const fn needs_newer_server(&self) -> bool {
-        self.is_session || self.outcomes.is_some()
-    }
-
     /// The idempotency key as an input to the encryption of outcomes. Empty for an order, because
     /// its success is replayed to other keys too.
     #[must_use]

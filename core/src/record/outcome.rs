@@ -92,29 +92,28 @@ pub struct Sealed {
     pub text: Vec<u8>,
     /// Set if the outcome is a redirect that the same request may follow.
     pub redirect: Option<Box<Redirect>>,
-    /// The digest of a 3xx response's `Location`. Older gateways send none, and older servers drop
-    /// this field.
+    /// The digest of a 3xx response's `Location`. Old records have none.
     pub location: Option<Box<LocationDigest>>,
     /// For an error or a redirect: whether the gateway has seen no sign that the service did any
     /// work first. Only the [deletion of stored errors](crate::transition::stored_error) needs
-    /// this. Older gateways did not check.
+    /// this.
     pub shows_no_work: bool,
     /// Whether an operator has recorded this failure while another key with the label had paid, or
-    /// may have. Older servers drop this field.
+    /// may have.
     pub yields_to_other_key: bool,
     /// If the service has refused a webhook that may be forged: the keyed digest of its body. Only
-    /// that body gets the refusal as a replay. Older servers drop this field.
+    /// that body gets the refusal as a replay.
     pub only_for: Option<Box<[u8; 32]>>,
     /// If only the host in `Location` kept a condition of `outcomes` from fitting: that condition
-    /// with the host, as JSON. Older servers drop this field.
+    /// with the host, as JSON.
     pub missing_condition: Option<Box<str>>,
     /// In a session: the time by which the client gets this response, even if an outage keeps it
-    /// from being stored. Older gateways send none, and older servers drop this field.
+    /// from being stored.
     pub answered_by: Option<StoreTime>,
 }
 
 impl Sealed {
-    /// Whether both are the same response. This ignores the fields that an older server drops.
+    /// Whether both are the same response. This ignores the fields that an old record lacks.
     pub(crate) fn is_same_response(&self, other: &Self) -> bool {
         self.status == other.status
             && self.salt == other.salt

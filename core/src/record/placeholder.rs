@@ -39,8 +39,8 @@ pub enum PlaceholderKind {
         /// The storage name of the order's record.
         identity: Identity,
     },
-    /// Latchkey 0.5.0 or older has let the key's request pass in observe mode. See
-    /// [`crate::transition::observed::deprecated`].
+    /// The key's request has passed in observe mode. Nothing writes this kind, and
+    /// [`Placeholder::record`] converts it.
     Observed {
         /// The gateway's namespace. The gateway sent only the key's digest, so a server cannot
         /// check that the key is in this namespace.

@@ -195,17 +195,4 @@ impl Record {
     pub fn is_past_session(&self, now: StoreTime) -> bool {
         self.subject.is_session && now > self.session_ends_at()
     }
-
-    /// Whether the session stops requests in a way that its state does not show: by a cooldown, or
-    /// by the lock of an earlier request, which is another guest's.
-    pub(crate) fn has_cooldown_or_guests_lock(&self) -> bool {
-        if self.subject.has_cooldown() {
-            return true;
-        }
-        self.ended().iter().any(|ended| {
-            let is_cooling_down = self.changed_at < ended.cooldown_until;
-            let is_earlier_lock = ended.fence != self.fence && ended.locks_at(self.changed_at);
-            is_cooling_down || is_earlier_lock
-        })
-    }
 }

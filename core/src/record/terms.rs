@@ -25,7 +25,7 @@ pub struct Terms {
     pub second_person: bool,
     /// Whether different operations have the same label on purpose, as instalments do.
     pub label_repeats: bool,
-    /// A checksum of the rule's `outcomes` setting, which classifies responses. 0 from older filters, and for a
+    /// A checksum of the rule's `outcomes` setting, which classifies responses. 0 in old records, and for a
     /// rule in enforce mode without `once_per`.
     pub outcomes: u32,
 }

@@ -7,6 +7,7 @@ pub mod find_key;
 pub mod headers;
 pub mod key_echo;
 pub mod misses;
+mod old_keys;
 pub mod recipient;
 pub mod redirect;
 pub mod replay;

@@ -13,12 +13,7 @@
 //!
 //! A key is *held* if its outcome is unknown and its rule forbids a retry. A running key's gateway
 //! is *lost* if it has stopped renewing its *lease*, the time for which it owns the key.
-//!
-//! Older servers know only `ttl_s` for keys that are not held, and drop [`Record::kept_until`]. So
-//! transitions also raise the record's [`Terms`](crate::record::Terms), which every version
-//! honours.
 
-mod deprecated;
 pub mod strangers;
 
 use crate::record::placeholder::Stored;
@@ -181,8 +176,8 @@ impl Record {
 
 impl Record {
     /// Whether a claim in `namespace` must respect this record. A request from observe mode is
-    /// ignored if it had no effect, or is from another namespace: older filters report only a key's
-    /// digest, which a server cannot verify.
+    /// ignored if it had no effect, or is from another namespace: for an old record, the
+    /// gateway has sent only a key's digest, which no server could verify.
     pub(crate) fn counts_in(&self, namespace: &str) -> bool {
         self.tries().any(|tried| tried.try_counts_in(namespace))
     }

@@ -25,8 +25,8 @@ const HOP_BYTES_MAX: usize = 32 * 1024;
 /// A retryable copy of `record` that belongs to the request in `claim`. `None` if the key stays
 /// with its request.
 pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
-    // Only `trail` says whether an earlier attempt had an effect. Records that were restored after
-    // data loss, or written by an older version, lack it.
+    // Only `trail` says whether an earlier attempt had an effect. Old records lack it, and so do
+    // records that were restored after data loss.
     let trail = record.trail.as_ref()?;
     if !may_pass_on(record, trail, claim, env) || !may_take_key(record, claim) {
         return None;
@@ -100,10 +100,10 @@ fn may_pass_on(record: &Record, trail: &Trail, claim: &Claim, env: &Env) -> bool
 }
 
 /// Whether `claim` is of a kind that can take a key from another request. These cannot: a late copy
-/// of an earlier claim, a duplicate that has waited, and a claim from a filter up to 0.2.0.
+/// of an earlier claim, and a duplicate that has waited.
 fn may_take_key(record: &Record, claim: &Claim) -> bool {
     let has_claimed_before = record.knows(claim.execution);
-    !has_claimed_before && !claim.waited && !claim.is_of_older_filter()
+    !has_claimed_before && !claim.waited
 }
 
 /// The claim's fingerprint under the record's secret. The upstream must see the same derived key as

@@ -134,11 +134,8 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
         SubjectKind::Session => session::apply(record, event, env),
     };
 
-    match &mut step.record {
-        // Older servers compute a key's expiry from its settings alone, so write any longer
-        // retention into those.
-        Some(record) if step.changed => record.raise_terms_for_older_servers(),
-        record => set_aside.put_back(record),
+    if !step.changed || step.record.is_none() {
+        set_aside.put_back(&mut step.record);
     }
     observed::replay_only_stored_responses(&mut step.reply);
 
@@ -358,7 +355,7 @@ impl Record {
     }
 
     /// From now on, the service is not asked whether this key's request took effect.
-    fn leave_to_person(&mut self) {
+    pub(crate) fn leave_to_person(&mut self) {
         if self.terms.on_ambiguous == OnAmbiguous::Ask {
             self.terms.on_ambiguous = OnAmbiguous::Hold;
         }

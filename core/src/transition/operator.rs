@@ -137,8 +137,6 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     // key.
     record.bind_to_request();
 
-    // Older servers recognize by `not_before == 0` that the service has said "not done" about a
-    // key.
     let not_before = match pause_after_close_us(record.closed) {
         0 => StoreTime(0),
         pause_us => env.now.plus(pause_us),

@@ -90,14 +90,10 @@ pub(super) fn complete(
         return fenced(record, Some(fingerprint), env);
     }
 
-    if let State::Completed { outcome: stored, by } = &record.state
+    if let State::Completed { by, .. } = &record.state
         && *by == CompletedBy::Execution(ticket.execution)
     {
         // This execution has completed the key before.
-        if ticket.is_late && adds_body(outcome, stored) {
-            record.enter(completed(ticket, outcome), env);
-            return Step::changed(Some(record), Reply::Reported);
-        }
         return Step::unchanged(Some(record), Reply::Reported);
     }
 
@@ -204,15 +200,6 @@ pub(super) fn hold_for_known_success(
     }
     record.enter(State::Held { last_status, lost_lease: false }, env);
     true
-}
-
-/// Whether `outcome` adds the body to `stored`. A filter of 0.4.0 reports the status of a streamed
-/// response first, and later the whole response. Both outcomes are encrypted, so their lengths tell
-/// them apart. A repeated report changes nothing.
-fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
-    outcome.status == stored.status
-        && outcome.redirect == stored.redirect
-        && outcome.text.len() > stored.text.len()
 }
 
 /// Applies the report that an execution has ended without a final outcome, or has timed out and

@@ -14,7 +14,7 @@
 //! * After a **loss of data**, a claim with `heeds_loss` does not run.
 //! * A retry does not run before the upstream's **`Retry-After`**.
 //! * **`Idempotency-Outcome: declined`** makes a failure a plain decline.
-//! * A record that an **older server** has written gets its attempts back.
+//! * An **old record** without a list of attempts gets its attempts back.
 //! * A **"done"** counts as a duplicate if another key with the label paid.
 //! * A **forged event** does not keep the real event out.
 //! * A request that ran in **observe mode** counts as an attempt. The service

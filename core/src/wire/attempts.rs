@@ -5,7 +5,7 @@
 //! attempt is *closed*. Missing statuses and times are stored as 0.
 
 use super::checks::{Decoded, optional_status};
-use super::deprecated::attempts::latest_attempt;
+use super::old_records::attempts::latest_attempt;
 use super::record_v1 as wire;
 use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
 use crate::record::{Fence, Record};
@@ -15,7 +15,7 @@ use crate::time::StoreTime;
 /// completed it. Such an attempt has no entry in the list, because the record's state describes it.
 pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
     let attempts = &record.attempts;
-    // A record without a list looks like an older server's. The decoder then derives a list from
+    // A record without a list looks like an old record. The decoder then derives a list from
     // the record's past executions (`history`) and its state (`latest_attempt`). So omit the list
     // only if that gives an empty one too.
     let is_usual = *attempts == Attempts::default()
@@ -26,21 +26,19 @@ pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
     }
 
     Some(wire::Attempts {
-        list: attempts.iter().map(|attempt| encode_attempt(attempt, record.is_order())).collect(),
+        list: attempts.iter().map(encode_attempt).collect(),
         was_held: attempts.was_held,
         other_keys_accepted_at_us: attempts.other_keys_accepted_at.0,
     })
 }
 
-fn encode_attempt(attempt: &Attempt, is_of_order: bool) -> wire::Attempt {
+fn encode_attempt(attempt: &Attempt) -> wire::Attempt {
     let fate = match attempt.fate {
         Fate::MayRun => wire::Fate::MayRun,
-        // Older servers do not know `Partial`, so it travels in `is_partial`, and `fate` has a
-        // substitute. For an order that is "unknown", so that they do not let it be paid again.
-        Fate::Partial if is_of_order => wire::Fate::Unknown,
-        Fate::NoEffect | Fate::Partial => wire::Fate::NoEffect,
+        Fate::NoEffect => wire::Fate::NoEffect,
         Fate::Declined => wire::Fate::Declined,
-        Fate::Unknown => wire::Fate::Unknown,
+        // `is_partial` tells these two apart.
+        Fate::Partial | Fate::Unknown => wire::Fate::Unknown,
         Fate::Succeeded => wire::Fate::Succeeded,
     };
 

@@ -1,8 +1,7 @@
-//! Encodes and decodes a final result's kind, such as succeeded or declined. Versions up to 0.5.0
-//! stored no kind, so it is derived when their results are read.
+//! Encodes and decodes a final result's kind, such as succeeded or declined.
 
+use super::old_records::results::kind_by_status;
 use super::state_v1 as wire;
-use crate::http::classify::Word;
 use crate::record::FinalKind;
 
 pub(super) const fn encode_kind(kind: FinalKind) -> wire::FinalKind {
@@ -19,11 +18,7 @@ pub(super) const fn encode_kind(kind: FinalKind) -> wire::FinalKind {
 
 pub(super) fn decode_kind(sealed: &wire::Sealed) -> FinalKind {
     match wire::FinalKind::try_from(sealed.kind) {
-        // An older result has only its status, and whether the service has called it declined.
-        Ok(wire::FinalKind::Unspecified) => {
-            let status = u16::try_from(sealed.status).unwrap_or(u16::MAX);
-            FinalKind::of(status, sealed.is_said_declined.then_some(Word::Declined))
-        }
+        Ok(wire::FinalKind::Unspecified) => kind_by_status(sealed),
         Ok(wire::FinalKind::Succeeded) => FinalKind::Succeeded,
         Ok(wire::FinalKind::Pending) => FinalKind::Pending,
         Ok(wire::FinalKind::Declined) => FinalKind::Declined,

@@ -6,12 +6,11 @@
 mod attempts;
 mod budgets;
 mod checks;
-mod deprecated;
 mod final_kind;
-mod first_format;
 mod key_standing;
 mod mask;
 mod observed;
+mod old_records;
 mod operations;
 mod outcome;
 mod record_message;
@@ -37,10 +36,9 @@ pub mod record_v1;
 #[rustfmt::skip]
 pub mod state_v1;
 
-pub use deprecated::texts::is_refusal_of_form;
-pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
 pub use observed::{decode_run, encode_run};
+pub use old_records::FirstRecord;
 pub use operations::{decode_operation, encode_operation};
 pub use prost::Message;
 pub use replies::{decode_result, encode_reply};
@@ -132,9 +130,6 @@ pub enum WireError {
     /// The message has a format that this version does not know.
     #[error("format {0} is unknown; a newer version of Latchkey wrote it")]
     Format(u8),
-    /// The filter is too old: it could run requests, but not store their outcomes.
-    #[error("the filter is too old for this server. Upgrade it")]
-    OldFilter,
     /// The operation needs this version of the protocol, which is above [`PROTOCOL`].
     #[error(
         "the server is too old for this rule, which needs version {0} of the protocol. Upgrade all \

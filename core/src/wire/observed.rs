@@ -92,7 +92,6 @@ pub fn decode_run(run: wire::ObservedRun) -> Decoded<ObservedRun> {
 /// The default of `is_resent`: Envoy has retried the request, and the service has responded.
 ///
 /// A message only has `is_resent` if this default is wrong, as after a retry that has timed out.
-/// Messages of version 0.6.0 never have that field.
 fn seems_resent(run: &ObservedRun) -> bool {
     let has_status = match &run.result {
         Ok(_) => true,

@@ -4,21 +4,11 @@
 //! redirect recognises the request that follows it. A *ticket* is what a granted claim gives the
 //! gateway, to renew its lease or complete the key. An operation that arrives after `void_after`
 //! does nothing.
-//!
-//! An operation that an older server would misread is nested in a *wrapper*: a field which that
-//! server does not know, so that it refuses the message as empty.
-//!
-//! | wrapper | for | refused by |
-//! |---|---|---|
-//! | `versioned` | Operations with `needs_protocol`, as for a cooldown | Servers up to 0.6.0 |
-//! | `for_newer_server` | Failures, orders, sessions, rules with `outcomes` | Servers up to 0.5.0 |
-//! | `on_order` | Orders. Only older filters send it. | Servers that do not know orders |
 
 use prost::Message as _;
 
 use super::budgets::{decode_budget, encode_budget};
 use super::checks::{Decoded, decode_message, execution, fence, fixed, optional_status, text};
-use super::deprecated::results::give_older_result_its_kind;
 use super::outcome::{decode_sealed, encode_sealed};
 use super::record_parts::{
     decode_candidate, decode_fingerprint, decode_subject, decode_terms_in_bounds, encode_candidate,
@@ -28,7 +18,6 @@ use super::{CANDIDATES_MAX, PREVIOUS_MAX, PROTOCOL, WireError, state_v1 as wire}
 use crate::bounds::{CLAIM_CANDIDATES_MAX, LISTEN_MAX_MS, RETRY_AFTER_MAX_S};
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Operation, Ticket, Timing};
-use crate::record::CompletedBy;
 use crate::time::StoreTime;
 
 /// The first version of the protocol with cooldowns.
@@ -39,13 +28,7 @@ const PROTOCOL_OF_COOLDOWNS: u32 = 1;
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
 
-    // 0 is the protocol of 0.6.0.
     let needs_protocol = if event.subject().has_cooldown() { PROTOCOL_OF_COOLDOWNS } else { 0 };
-    // A server before 0.6.0 would misread these operations. So they are nested in a field that it
-    // does not know, and it refuses the message as empty.
-    let needs_newer_server = event.subject().needs_newer_server()
-        || event.subject().order.is_some()
-        || matches!(event, FilterEvent::Fail(_));
 
     let kind = match event {
         FilterEvent::Claim(claim) => wire::operation::Kind::Claim(encode_claim(claim)),
@@ -67,12 +50,6 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
         let versioned = message.encode_to_vec();
         return Some(wire::Operation { needs_protocol, versioned, ..Default::default() });
     }
-    if needs_newer_server {
-        return Some(wire::Operation {
-            for_newer_server: message.encode_to_vec(),
-            ..Default::default()
-        });
-    }
     Some(message)
 }
 
@@ -85,15 +62,9 @@ pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
         return Err(WireError::OldServer(message.needs_protocol));
     }
 
-    // An operation that older servers must refuse is nested in one of these fields.
-    let wrappers = [&message.versioned, &message.on_order, &message.for_newer_server];
-    let inner = wrappers.into_iter().find(|inner| !inner.is_empty());
+    let inner = [&message.versioned, &message.nested].into_iter().find(|inner| !inner.is_empty());
     if let Some(inner) = inner {
         message = decode_message(inner)?;
-    }
-    // Only filters that do not encrypt outcomes send an identity.
-    if !message.identity.is_empty() {
-        return Err(WireError::OldFilter);
     }
 
     let mut event = match message.kind.ok_or(WireError::Missing("kind"))? {
@@ -101,9 +72,7 @@ pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
         wire::operation::Kind::Renew(renew) => FilterEvent::Renew(decode_ticket(renew.ticket)?),
         wire::operation::Kind::Complete(complete) => {
             let ticket = decode_ticket(complete.ticket)?;
-            let mut outcome = complete.outcome.ok_or(WireError::Missing("outcome"))?;
-            let by = CompletedBy::Execution(ticket.execution);
-            give_older_result_its_kind(&mut outcome, by, &ticket.subject);
+            let outcome = complete.outcome.ok_or(WireError::Missing("outcome"))?;
             FilterEvent::Complete { ticket, outcome: decode_sealed(outcome)? }
         }
         wire::operation::Kind::Fail(fail) => FilterEvent::Fail(decode_fail(fail)?),
@@ -183,7 +152,6 @@ fn encode_ticket(ticket: Ticket) -> wire::Ticket {
         terms: Some(encode_terms(ticket.terms)),
         subject: Some(encode_subject(ticket.subject)),
         gateway: ticket.gateway,
-        is_late: ticket.is_late,
     }
 }
 
@@ -198,7 +166,6 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
         terms: decode_terms_in_bounds(ticket.terms)?,
         subject: decode_subject(ticket.subject)?,
         gateway: text(ticket.gateway, "gateway")?,
-        is_late: ticket.is_late,
     })
 }
 

@@ -6,7 +6,7 @@ use super::checks::{Decoded, fixed, long_text, optional_fixed, status, text};
 use super::final_kind::{decode_kind, encode_kind};
 use super::{WireError, state_v1 as wire};
 use crate::http::syntax::is_valid;
-use crate::record::{FinalKind, LocationDigest, Outcome, Redirect, Response, Sealed};
+use crate::record::{LocationDigest, Outcome, Redirect, Response, Sealed};
 use crate::time::StoreTime;
 
 pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
@@ -39,8 +39,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         redirect,
         location,
         shows_no_work,
-        // Versions up to 0.5.0 read this flag instead of `kind`.
-        is_said_declined: kind == FinalKind::Declined,
+        is_said_declined: false,
         kind: encode_kind(kind).into(),
         yields_to_other_key,
         missing_condition: missing_condition.map(Into::into),

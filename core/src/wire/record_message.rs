@@ -11,15 +11,15 @@ use prost::Message;
 
 use super::attempts::{decode_attempts, encode_attempts};
 use super::checks::{Decoded, decode_message, execution, optional_fixed, optional_status};
-use super::deprecated::attempts::{OlderFields, correct_older_fates};
-use super::deprecated::results::give_older_result_its_kind;
 use super::observed::{decode_run, encode_run};
+use super::old_records::attempts::{OlderFields, correct_older_fates};
+use super::old_records::results::give_older_result_its_kind;
 use super::outcome::{decode_sealed, encode_sealed};
 use super::record_parts::{
     decode_candidate, decode_subject, decode_terms, encode_candidate, encode_subject, encode_terms,
 };
 use super::session::{decode_ended, encode_ended};
-use super::{WireError, record_v1 as wire};
+use super::{WireError, old_records, record_v1 as wire};
 use crate::key::identity::Identity;
 use crate::record::attempts::Attempts;
 use crate::record::journal::{Journal, RUNS_MAX};
@@ -29,7 +29,6 @@ use crate::record::{CompletedBy, Fence, History, Hop, Past, Record, State, Subje
 use crate::time::StoreTime;
 
 pub(super) fn to_message(record: Record) -> wire::Record {
-    let OlderFields { listening, timed_out_at_us, is_said_done } = OlderFields::of(&record);
     let attempts = encode_attempts(&record);
 
     wire::Record {
@@ -47,14 +46,12 @@ pub(super) fn to_message(record: Record) -> wire::Record {
         state: Some(encode_state(record.state)),
         gateway: record.gateway,
         trail: record.trail.map(encode_trail),
-        listening,
-        timed_out_at_us,
         kept_until_us: record.kept_until.0,
         closed: record.closed,
-        is_said_done,
         attempts,
         of_order: record.of_order.map(|facts| encode_try(*facts)),
         journal: record.journal.map(|journal| encode_journal(*journal)),
+        ..wire::Record::default()
     }
 }
 
@@ -75,7 +72,7 @@ pub(super) fn from_message(record: wire::Record) -> Result<Record, WireError> {
         candidate: decode_candidate(record.candidate)?,
         terms: decode_terms(record.terms)?,
         execution: execution(&record.execution)?,
-        gateway: gateway(record.gateway, record.state.as_ref()),
+        gateway: old_records::gateway(record.gateway, record.state.as_ref()),
         fence: Fence(record.fence),
         attempt: record.attempt,
         sent: record.sent,
@@ -85,7 +82,7 @@ pub(super) fn from_message(record: wire::Record) -> Result<Record, WireError> {
         history: History::restore(record.history.iter().map(decode_past).collect::<Decoded<_>>()?),
         state: decode_state(record.state.ok_or(WireError::Missing("state"))?, &subject)?,
         trail: record.trail.map(decode_trail).transpose()?,
-        // Set below, because an older record's attempts are derived from its other fields.
+        // Set below, because an old record's attempts are derived from its other fields.
         attempts: Attempts::default(),
         kept_until: StoreTime(record.kept_until_us),
         closed: record.closed,
@@ -110,14 +107,6 @@ pub(super) fn from_message(record: wire::Record) -> Result<Record, WireError> {
     correct_older_fates(&mut checked, is_unfinished);
 
     Ok(checked)
-}
-
-/// The name of the record's gateway. Older versions stored it inside the `InProgress` state.
-fn gateway(gateway: String, state: Option<&wire::record::State>) -> String {
-    match state {
-        Some(wire::record::State::InProgress(state)) if gateway.is_empty() => state.gateway.clone(),
-        Some(_) | None => gateway,
-    }
 }
 
 fn encode_past(past: &Past) -> wire::Past {
@@ -191,8 +180,7 @@ fn encode_state(state: State) -> wire::record::State {
             wire::record::State::InProgress(wire::InProgress {
                 claimed_at_us: claimed_at.0,
                 lease_until_us: lease_until.0,
-                // Only older versions have the gateway's name here.
-                gateway: String::new(),
+                ..wire::InProgress::default()
             })
         }
         State::Completed { outcome, by } => wire::record::State::Completed(wire::Completed {
@@ -266,11 +254,10 @@ fn encode_try(facts: Try) -> wire::Try {
     wire::Try {
         key: key.map(|key| key.0.to_vec()).unwrap_or_default(),
         own_state,
-        // Only 0.5.0 sets this flag. The list of attempts records partial work.
-        is_unfinished: false,
         is_reopened,
         earlier: earlier.into_iter().map(|tried| to_message(tried).encode_to_vec()).collect(),
         dropped_declines,
+        ..wire::Try::default()
     }
 }
 

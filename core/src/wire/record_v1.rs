@@ -26,32 +26,32 @@ pub struct Record {
     /// The gateway of the latest execution.
     #[prost(string, tag = "16")]
     pub gateway: ::prost::alloc::string::String,
-    /// The key's redirects. Older servers drop this field. Without it, the key never passes to a different request.
+    /// The key's redirects. Without this field, the key never passes to a different request.
     #[prost(message, optional, tag = "17")]
     pub trail: ::core::option::Option<Trail>,
-    /// This field, `timed_out_at_us` and `is_said_done` repeat a part of `attempts` for older servers.
+    /// This field, `timed_out_at_us` and `is_said_done` are only read, from a record without `attempts`.
     /// The upstream calls that gateways keep open for a response after the timeout.
     #[prost(message, repeated, tag = "18")]
     pub listening: ::prost::alloc::vec::Vec<OpenCall>,
     /// When an attempt last timed out without a later answer, or 0.
     #[prost(uint64, tag = "19")]
     pub timed_out_at_us: u64,
-    /// Until when an operator keeps the key. Older servers drop it, and honour the raised terms.
+    /// Until when an operator keeps the key.
     #[prost(uint64, tag = "21")]
     pub kept_until_us: u64,
-    /// How many attempts the service has confirmed as not done. Older servers drop it, and count them as unknown.
+    /// How many attempts the service has confirmed as not done.
     #[prost(uint32, tag = "22")]
     pub closed: u32,
     /// Whether the service has answered that an attempt has succeeded.
     #[prost(bool, tag = "23")]
     pub is_said_done: bool,
-    /// What each attempt has done. If absent, as after an older server's write, it is derived from the other fields.
+    /// What each attempt has done. If absent, it is derived from the other fields.
     #[prost(message, optional, tag = "24")]
     pub attempts: ::core::option::Option<Attempts>,
-    /// Set if this record is one key's try to pay an order. Older servers refuse the format of orders.
+    /// Set if this record is one key's try to pay an order.
     #[prost(message, optional, tag = "25")]
     pub of_order: ::core::option::Option<Try>,
-    /// The key's latest requests in observe mode. Older servers drop them, and so does any other change.
+    /// The key's latest requests in observe mode. Any other change drops them.
     #[prost(message, optional, tag = "26")]
     pub journal: ::core::option::Option<Journal>,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
@@ -86,7 +86,7 @@ pub struct Try {
     /// The identity of the client's key. Empty for a request without a key.
     #[prost(bytes = "vec", tag = "1")]
     pub key: ::prost::alloc::vec::Vec<u8>,
-    /// Only 0.5.0 writes it: an attempt without an effect may in fact be partial.
+    /// Only read: an attempt without an effect may in fact be partial.
     #[prost(bool, tag = "5")]
     pub is_unfinished: bool,
     #[prost(bool, tag = "6")]
@@ -148,7 +148,7 @@ pub struct Attempt {
     pub said_done: u32,
     #[prost(bool, tag = "11")]
     pub contradicts_result: bool,
-    /// The attempt may have done a part of the work. `fate` then has the nearest value that 0.5.0 knows.
+    /// The attempt may have done a part of the work. `fate` does not count then.
     #[prost(bool, tag = "12")]
     pub is_partial: bool,
 }
@@ -189,7 +189,7 @@ pub struct Ended {
     pub cooldown_until_us: u64,
     #[prost(message, optional, tag = "7")]
     pub unseen: ::core::option::Option<Unseen>,
-    /// The response does not say whether the request has paid. It has no lock, and 0.7.0 skips it.
+    /// The response does not say whether the request has paid. It has no lock.
     #[prost(message, optional, tag = "8")]
     pub unclear: ::core::option::Option<Unseen>,
 }
@@ -237,7 +237,7 @@ pub struct InProgress {
     pub claimed_at_us: u64,
     #[prost(uint64, tag = "2")]
     pub lease_until_us: u64,
-    /// Older versions wrote the gateway here.
+    /// Only read, if `Record.gateway` is empty.
     #[prost(string, tag = "3")]
     pub gateway: ::prost::alloc::string::String,
 }
@@ -272,7 +272,7 @@ pub struct Held {
 pub struct Mark {
     #[prost(uint64, tag = "1")]
     pub until_us: u64,
-    /// The key's other name. Empty if a version up to 0.5.0 has observed its request.
+    /// The key's other name. Empty if the mark stands for an observed request.
     #[prost(bytes = "vec", tag = "2")]
     pub moved_to: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "3")]

@@ -6,24 +6,22 @@
 
 use super::budgets::{decode_over_budget, encode_over_budget};
 use super::checks::{Decoded, fence, micros, optional_status, status, text};
-use super::deprecated::replies::refusal_for_any_filter;
 use super::outcome::{decode_sealed, encode_sealed};
 use super::record_parts::{
     decode_candidate, decode_order, decode_terms, encode_candidate, encode_terms,
 };
-use super::{OperationResult, WireError, deprecated, state_v1 as wire};
+use super::{OperationResult, WireError, state_v1 as wire};
 use crate::budget::Budget;
 use crate::operation::{Claimed, Detour, Reply, Verdict};
+use crate::record::order::OrderDigest;
 
 /// Encodes the server's reply to a filter. A reply that is meant for an operator becomes `Failed`.
 #[must_use]
 pub fn encode_reply(reply: Reply) -> wire::Result {
     let kind = match reply {
         Reply::Claimed(claimed) => wire::result::Kind::Claimed(encode_claimed(claimed)),
-        // Old filters do not know these replies, and could let the request pass. So the replies
-        // travel inside `Unreadable`, which every filter rejects.
         Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
-            refusal_for_any_filter(encode_verdict(verdict), None)
+            stored_differently(verdict, None)
         }
         Reply::ClaimAgain(detour) => encode_detour(detour),
         Reply::NotClaimed(verdict) => wire::result::Kind::Refused(encode_verdict(verdict)),
@@ -41,7 +39,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             ..wire::Failed::default()
         }),
         Reply::Full => wire::result::Kind::Failed(wire::Failed {
-            why: deprecated::texts::RULE_FULL.to_owned(),
+            why: "the rule has `stranger_keys_max` held events. Decide some of them".to_owned(),
             code: wire::FailureCode::RuleFull.into(),
         }),
         // `Alone` asks the filter to send the operation again in another batch. `unpaid` gives the
@@ -58,10 +56,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
 
 fn encode_detour(detour: Detour) -> wire::result::Kind {
     match detour {
-        // Old filters do not know orders, so this reply travels inside `Unreadable` too.
-        Detour::Order(Some(order)) => {
-            refusal_for_any_filter(encode_verdict(Verdict::RuleChanged), Some(order))
-        }
+        Detour::Order(Some(order)) => stored_differently(Verdict::RuleChanged, Some(order)),
         Detour::Order(None) => wire::result::Kind::WithoutOrder(true),
         Detour::OrderName { index, rule, request } => {
             let index = index as u32;
@@ -72,6 +67,16 @@ fn encode_detour(detour: Detour) -> wire::result::Kind {
         Detour::FirstFraming => wire::result::Kind::FirstFraming(true),
         Detour::Host(host) => wire::result::Kind::OtherHost(host),
     }
+}
+
+/// The reply for a key that a gateway with another configuration has stored. `order` is set if the
+/// key belongs to that order, which the filter then claims.
+fn stored_differently(verdict: Verdict, order: Option<OrderDigest>) -> wire::result::Kind {
+    wire::result::Kind::Unreadable(wire::Unreadable {
+        why: "a gateway with another configuration has stored the key".to_owned(),
+        verdict: Some(encode_verdict(verdict)),
+        order: order.map(|order| order.0.to_vec()).unwrap_or_default(),
+    })
 }
 
 /// Decodes the server's result for one operation.
@@ -114,7 +119,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
     Ok(OperationResult::Reply(reply))
 }
 
-/// `Unreadable` can wrap a reply that old filters do not know: the key's order, or a verdict.
+/// `Unreadable` has the key's order, or a verdict, or else says that the record is damaged.
 fn decode_unreadable(unreadable: wire::Unreadable) -> Decoded<OperationResult> {
     if let Some(order) = decode_order(&unreadable.order)? {
         return Ok(OperationResult::Reply(Reply::ClaimAgain(Detour::Order(Some(order)))));
@@ -222,4 +227,25 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
         wire::verdict::Kind::Spent(_) => Verdict::Spent,
         wire::verdict::Kind::OverBudget(over_budget) => decode_over_budget(over_budget)?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_rule_is_recognised_by_its_code_and_not_by_its_text() {
+        let read = |failed| {
+            let kind = Some(wire::result::Kind::Failed(failed));
+            decode_result(wire::Result { kind, ..wire::Result::default() }).unwrap()
+        };
+        let Some(wire::result::Kind::Failed(sent)) = encode_reply(Reply::Full).kind else {
+            panic!("no failure")
+        };
+        let reworded = wire::Failed { why: "reworded".to_owned(), ..sent.clone() };
+        assert_eq!(read(reworded), OperationResult::Reply(Reply::Full));
+
+        let why = sent.why.clone();
+        assert_eq!(read(wire::Failed { code: 99, ..sent }), OperationResult::Failed(why));
+    }
 }

@@ -17,8 +17,8 @@ pub struct BatchReply {
     /// checked the one that the gateway sent last.
     #[prost(message, optional, tag = "3")]
     pub sighting: ::core::option::Option<Sighting>,
-    /// Whether the server asks for a request's redirect digests (`deliveries`) when it needs them,
-    /// so that claims may leave them out.
+    /// Always true: the server asks for a request's redirect digests (`deliveries`) when it needs them,
+    /// so claims may leave them out. A filter drops a reply without it.
     #[prost(bool, tag = "4")]
     pub asks_for_deliveries: bool,
 }
@@ -39,6 +39,7 @@ pub struct Gateway {
     pub node: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "2")]
     pub worker: ::prost::alloc::vec::Vec<u8>,
+    /// A server refuses the batch if this version is too old.
     #[prost(string, tag = "3")]
     pub filter_version: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "4")]
@@ -60,8 +61,7 @@ pub struct Gateway {
     /// The gateway's timeout for calls to the server, `state.timeout_ms`.
     #[prost(uint32, tag = "10")]
     pub timeout_ms: u32,
-    /// Whether the gateway reports what its clients got, in `ResultReport`s. For an older filter,
-    /// the server counts what it knows.
+    /// Always true: the gateway reports what its clients got, in `ResultReport`s.
     #[prost(bool, tag = "11")]
     pub reports_results: bool,
     /// The names of the gateway's rules, in enforce mode and in observe mode. Only some calls have them.
@@ -91,13 +91,12 @@ pub struct Observations {
     #[prost(btree_map = "string, uint64", tag = "6")]
     pub lost: ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, u64>,
     /// Counts of requests by what their clients got, such as a replay or an error.
-    #[prost(message, repeated, tag = "7")]
-    pub results: ::prost::alloc::vec::Vec<ResultReport>,
-    /// Whether the gateway reports what its clients got, so that the server need not count that itself.
+    #[prost(message, optional, tag = "7")]
+    pub results: ::core::option::Option<ResultReport>,
+    /// Always true, as in `Gateway`.
     #[prost(bool, tag = "8")]
     pub reports_results: bool,
-    /// The same in each resend, so that all servers together count the call once. Filters up to 0.6.0 send none. A call
-    /// with an id has at most one `ResultReport`, with that id.
+    /// The same in each resend, so that all servers together count the call once. Never empty.
     #[prost(bytes = "vec", tag = "9")]
     pub id: ::prost::alloc::vec::Vec<u8>,
     /// The sender, as in `Gateway`. While it has had requests lately, a worker calls even with nothing to report.
@@ -109,7 +108,7 @@ pub struct Observations {
 /// Counts of what a worker's clients got within some seconds. The worker resends it until a server accepts it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResultReport {
-    /// The report's id, which is the same in each resend, so that all servers together count the report once.
+    /// The id of the call that carries the report.
     #[prost(bytes = "vec", tag = "1")]
     pub id: ::prost::alloc::vec::Vec<u8>,
     /// How long ago the first request in this report ended.
@@ -157,13 +156,13 @@ pub struct ResultCount {
     #[prost(uint64, tag = "4")]
     pub requests: u64,
     /// What the service's response means, such as `succeeded` or `declined`. A replay has only `succeeded`.
-    /// An error about an unknown outcome has `stopped` if the request did not run. Filters up to 0.8.0 do not say.
+    /// An error about an unknown outcome has `stopped` if the request did not run.
     #[prost(string, tag = "5")]
     pub headline: ::prost::alloc::string::String,
     /// Whether the rule gives this name to all of its callers.
     #[prost(bool, tag = "6")]
     pub is_fixed_client: bool,
-    /// How many of these requests have found their key running. Filters up to 0.7.0 do not say.
+    /// How many of these requests have found their key running. Always set.
     #[prost(uint64, optional, tag = "7")]
     pub conflicts: ::core::option::Option<u64>,
 }
@@ -172,16 +171,12 @@ pub struct Waited {
     /// The claim, as an encoded `Operation`.
     #[prost(bytes = "vec", tag = "1")]
     pub claim: ::prost::alloc::vec::Vec<u8>,
-    /// `result` as the name of a metric, from filters of 0.5.0.
-    #[prost(string, tag = "2")]
-    pub metric: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub status: u32,
     #[prost(enumeration = "WaitResult", tag = "4")]
     pub result: i32,
 }
 /// A request that passed under a rule that only observes. Sent after its response.
-/// The fields 9, 10, 13 and 19 to 21 count only without `run`, which is from filters up to 0.5.0.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Observation {
     /// The name of the request's key in the store. With neither key nor order, a digest of its client and content.
@@ -205,21 +200,12 @@ pub struct Observation {
     /// Whether the upstream ran the request or may have, or the rule would have kept its error.
     #[prost(bool, tag = "8")]
     pub ran: bool,
-    /// Whether the rule would have let a retry run, because the result is unknown.
-    #[prost(bool, tag = "9")]
-    pub may_rerun: bool,
-    /// How long the rule keeps keys.
-    #[prost(uint64, tag = "10")]
-    pub ttl_us: u64,
     /// How long ago the request ended.
     #[prost(uint64, tag = "11")]
     pub ago_us: u64,
     /// Whether the upstream returned an error.
     #[prost(bool, tag = "12")]
     pub failed: bool,
-    /// The response's HTTP status, if the outcome is final.
-    #[prost(uint32, tag = "13")]
-    pub status: u32,
     /// For a request with a key: a digest of its client and content, which detects a retry with a new key.
     #[prost(bytes = "vec", tag = "14")]
     pub other_name: ::prost::alloc::vec::Vec<u8>,
@@ -235,19 +221,10 @@ pub struct Observation {
     /// Whether the rule, if enforced, would have let Envoy send the request more than once.
     #[prost(bool, tag = "18")]
     pub may_resend: bool,
-    /// For a request with a key: the keyed digest of its method and body, which all hops of a redirect share.
-    #[prost(bytes = "vec", tag = "19")]
-    pub content: ::prost::alloc::vec::Vec<u8>,
-    /// Whether its response is a redirect that the rule would have let the same request follow.
-    #[prost(bool, tag = "20")]
-    pub redirects: bool,
-    /// The request's order, under a rule with `once_per`. Older servers ignore it: see `ObservationsReply`.
-    #[prost(message, optional, tag = "21")]
-    pub order: ::core::option::Option<ObservedOrder>,
-    /// An encoded `ObservedRun`. Empty if the request has neither key nor order, and from filters of 0.5.0.
+    /// An encoded `ObservedRun`. Empty if the request has neither key nor order.
     #[prost(bytes = "vec", tag = "22")]
     pub run: ::prost::alloc::vec::Vec<u8>,
-    /// What the response means, as in `ResultCount`. Empty if the filter has not read it, and up to 0.6.0.
+    /// What the response means, as in `ResultCount`. Empty if the filter has not read it.
     #[prost(string, tag = "23")]
     pub headline: ::prost::alloc::string::String,
 }
@@ -281,28 +258,10 @@ pub struct ObservedRun {
     #[prost(bool, optional, tag = "10")]
     pub is_resent: ::core::option::Option<bool>,
 }
-/// The order that a request in observe mode tries to pay.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ObservedOrder {
-    /// The name of the order's record.
-    #[prost(bytes = "vec", tag = "1")]
-    pub identity: ::prost::alloc::vec::Vec<u8>,
-    /// The user's own name for the operation, such as an order number.
-    #[prost(string, tag = "2")]
-    pub label: ::prost::alloc::string::String,
-    /// The keyed digest of the request, also without a key.
-    #[prost(bytes = "vec", tag = "3")]
-    pub fingerprint: ::prost::alloc::vec::Vec<u8>,
-    #[prost(enumeration = "OrderResult", tag = "4")]
-    pub result: i32,
-}
-/// The reply to `Observations`. Older servers send an empty one.
+/// The reply to `Observations`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ObservationsReply {
-    /// Whether the server reads `Observation.order`.
-    #[prost(bool, tag = "1")]
-    pub knows_orders: bool,
-    /// Whether the server reads `Observations.id`.
+    /// Always true: servers count a call once, by its `id`.
     #[prost(bool, tag = "2")]
     pub counts_once: bool,
 }
@@ -311,13 +270,6 @@ pub struct Operation {
     /// The operation's deadline, by the store's clock. If it arrives later, it does nothing and gets `void`.
     #[prost(uint64, tag = "1")]
     pub void_after_us: u64,
-    /// Only filters that do not encrypt outcomes send this. The server rejects their operations.
-    #[prost(bytes = "vec", tag = "2")]
-    pub identity: ::prost::alloc::vec::Vec<u8>,
-    /// An operation on an order, as an encoded `Operation`. `kind` is then absent, so an older server
-    /// refuses it, instead of taking it for an operation on the key.
-    #[prost(bytes = "vec", tag = "7")]
-    pub on_order: ::prost::alloc::vec::Vec<u8>,
     /// For a claim: if the key has no result yet, the client will wait for it instead of getting an error.
     #[prost(bool, tag = "8")]
     pub may_wait: bool,
@@ -325,16 +277,14 @@ pub struct Operation {
     /// reports in `Observations` what the client got.
     #[prost(bool, tag = "9")]
     pub waits: bool,
-    /// An encoded `Operation` that fails, or has an order, a session or `outcomes`. `kind` is then absent, so a server of 0.5.0
-    /// refuses the operation instead of misreading it.
+    /// An encoded `Operation`, which the server reads in place of `void_after_us` and `kind`.
     #[prost(bytes = "vec", tag = "10")]
-    pub for_newer_server: ::prost::alloc::vec::Vec<u8>,
+    pub nested: ::prost::alloc::vec::Vec<u8>,
     /// The lowest version of the protocol that understands this operation. A server refuses a version above its own
-    /// with `FAILURE_CODE_SERVER_TOO_OLD`. 0 is the protocol of 0.6.0, and 1 adds cooldowns.
+    /// with `FAILURE_CODE_SERVER_TOO_OLD`. An operation with a cooldown needs 1.
     #[prost(uint32, tag = "11")]
     pub needs_protocol: u32,
-    /// The encoded `Operation`, if `needs_protocol` is set. `kind` is then absent, so servers up to 0.6.0, which do not
-    /// know that field, refuse the operation too.
+    /// Like `nested`, if `needs_protocol` is set.
     #[prost(bytes = "vec", tag = "12")]
     pub versioned: ::prost::alloc::vec::Vec<u8>,
     #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6")]
@@ -381,8 +331,7 @@ pub struct Claim {
     #[prost(message, repeated, tag = "9")]
     pub previous: ::prost::alloc::vec::Vec<Subject>,
     /// Keyed digests of the request's method, URL and body, one for each secret, which show whether it follows a stored
-    /// redirect. Older filters send none. A single empty item stands for digests that are left out. Older servers
-    /// refuse such a claim.
+    /// redirect. A single empty item stands for digests that are left out.
     #[prost(bytes = "vec", repeated, tag = "10")]
     pub deliveries: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
     /// Under `one_at_a_time`: how long ago the request arrived at its gateway.
@@ -444,21 +393,19 @@ pub struct Fail {
     /// After a timeout: how much longer the gateway listens for the upstream's answer.
     #[prost(uint64, tag = "8")]
     pub listens_us: u64,
-    /// The upstream call ended after its timeout, while the gateway waited for a late response. Older servers leave the
-    /// outcome unknown.
+    /// The upstream call ended after its timeout, while the gateway waited for a late response.
     #[prost(bool, tag = "9")]
     pub is_late: bool,
-    /// The upstream's status if only the same request may run again, else 0. Older servers ignore it,
-    /// so `kind` is then retryable and `status` is 503, which keeps the key for its request there too.
+    /// The upstream's status if only the same request may run again, and `status` does not imply that. Else 0.
     #[prost(uint32, tag = "10")]
     pub send_again_status: u32,
-    /// The upstream call has timed out, and the gateway waits for no late response. Older servers ignore it.
+    /// The upstream call has timed out, and the gateway waits for no late response.
     #[prost(bool, tag = "11")]
     pub has_hung_up: bool,
-    /// For a retryable failure: the rule assumes that this 503 had no effect, without proof. Older servers ignore it.
+    /// For a retryable failure: the rule assumes that this 503 had no effect, without proof.
     #[prost(bool, tag = "12")]
     pub is_unavailable: bool,
-    /// With the kind retryable: the attempt did nothing, whatever its status is. Older servers go by the status.
+    /// With the kind retryable: the attempt did nothing, whatever its status is.
     #[prost(bool, tag = "13")]
     pub is_not_done: bool,
 }
@@ -502,12 +449,10 @@ pub struct Terms {
     /// Whether different operations have the same order label on purpose, as instalments do.
     #[prost(bool, tag = "8")]
     pub label_repeats: bool,
-    /// The limits for unauthenticated senders. Absent if the client is authenticated. Older servers drop the field, and
-    /// keep such keys like others.
+    /// The limits for unauthenticated senders. Absent if the client is authenticated.
     #[prost(message, optional, tag = "9")]
     pub strangers: ::core::option::Option<Strangers>,
-    /// With HOLD: the server first asks the service whether the request took effect. Older servers drop the field, and
-    /// only block retries.
+    /// With HOLD: the server first asks the service whether the request took effect.
     #[prost(bool, tag = "10")]
     pub asks: bool,
     /// A checksum of the rule's `outcomes`, or 0.
@@ -562,13 +507,13 @@ pub struct Subject {
     /// Whether `key` identifies a customer's session under `one_at_a_time`, and is no idempotency key.
     #[prost(bool, tag = "12")]
     pub is_session: bool,
-    /// An encoded `Mask`, if `client` or `key` is a credential. Older servers ignore it, and store the credential.
+    /// An encoded `Mask`, if `client` or `key` is a credential.
     #[prost(bytes = "vec", tag = "13")]
     pub mask: ::prost::alloc::vec::Vec<u8>,
     /// The rule's `outcomes` as JSON, if a status alone does not tell a success.
     #[prost(string, optional, tag = "14")]
     pub outcomes: ::core::option::Option<::prost::alloc::string::String>,
-    /// An encoded `SessionRequest`. Servers of 0.6.0 ignore it.
+    /// An encoded `SessionRequest`.
     #[prost(bytes = "vec", tag = "15")]
     pub session: ::prost::alloc::vec::Vec<u8>,
     /// If `outcomes` name a path in `Location`: the hosts of that path, with spaces between them.
@@ -577,7 +522,7 @@ pub struct Subject {
     /// The header in which the service gets its key. Empty if there is none. Without it, a derived key is in `Idempotency-Key`.
     #[prost(string, optional, tag = "17")]
     pub key_header: ::core::option::Option<::prost::alloc::string::String>,
-    /// Whether the fingerprint covers a credential. Older servers drop the field.
+    /// Whether the fingerprint covers a credential.
     #[prost(bool, tag = "18")]
     pub compares_credential: bool,
 }
@@ -618,7 +563,7 @@ pub struct Mask {
     /// is the real one.
     #[prost(bytes = "vec", tag = "3")]
     pub identities: ::prost::alloc::vec::Vec<u8>,
-    /// The subject's other names, as pairs: a client, and then a label. Servers of 0.6.0 drop them.
+    /// The subject's other names, as pairs: a client, and then a label.
     #[prost(string, repeated, tag = "4")]
     pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -641,9 +586,6 @@ pub struct Ticket {
     pub subject: ::core::option::Option<Subject>,
     #[prost(string, tag = "8")]
     pub gateway: ::prost::alloc::string::String,
-    /// The outcome came after the timeout. Older servers treat it like one after a lost lease.
-    #[prost(bool, tag = "9")]
-    pub is_late: bool,
 }
 /// An encrypted outcome, which can only be decrypted with the client's key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -669,7 +611,7 @@ pub struct Sealed {
     /// For an error or a redirect: whether the gateway has seen no sign that the service did any work before it.
     #[prost(bool, tag = "8")]
     pub shows_no_work: bool,
-    /// Whether `kind` is declined, for servers of 0.5.0, which do not know `kind`.
+    /// Only in a stored result without `kind`: whether the service has called it declined.
     #[prost(bool, tag = "9")]
     pub is_said_declined: bool,
     /// An operator has recorded this failure while another key of the order had paid, or may have.
@@ -678,8 +620,7 @@ pub struct Sealed {
     /// For the rejection of a webhook that may be forged: the keyed digest of the only body that gets it as a replay.
     #[prost(bytes = "vec", tag = "11")]
     pub only_for: ::prost::alloc::vec::Vec<u8>,
-    /// Whether the request succeeded, was declined, and so on. Versions up to 0.5.0 neither set nor keep this field. It
-    /// is then derived from the other fields.
+    /// Whether the request succeeded, was declined, and so on. If a stored result has none, it is derived from the other fields.
     #[prost(enumeration = "FinalKind", tag = "12")]
     pub kind: i32,
     /// If only the host in `Location` kept a condition from fitting: that condition with the host, as JSON.
@@ -733,7 +674,7 @@ pub struct Tombstone {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Result {
-    /// With `refused` or `fenced`: the key's standing, such as running or succeeded. Older servers do not send it.
+    /// With `refused` or `fenced`: the key's standing, such as running or succeeded.
     /// With `reported`, after a timeout: running, if the key's retries now wait for the late answer.
     #[prost(enumeration = "Standing", tag = "14")]
     pub standing: i32,
@@ -773,7 +714,7 @@ pub mod result {
         /// Claim again, with the host spelled like this.
         #[prost(string, tag = "12")]
         OtherHost(::prost::alloc::string::String),
-        /// Claim again, with the fingerprints computed as the first release of Latchkey did.
+        /// Claim again, with the fingerprints computed in the first format.
         #[prost(bool, tag = "13")]
         FirstFraming(bool),
         /// Claim again without the order, because the key has a record of its own.
@@ -812,7 +753,7 @@ pub struct Claimed {
     pub candidate: ::core::option::Option<Candidate>,
     #[prost(message, optional, tag = "6")]
     pub terms: ::core::option::Option<Terms>,
-    /// Whether an earlier attempt may have succeeded. Absent for a first attempt, and from older servers.
+    /// Whether an earlier attempt may have succeeded. Absent for a first attempt.
     #[prost(bool, optional, tag = "7")]
     pub earlier_may_have_succeeded: ::core::option::Option<bool>,
     /// Whether a gateway may still have the call of an earlier attempt open.
@@ -839,16 +780,16 @@ pub struct Gone {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Void {
 }
-/// The record exists but is unreadable. Nothing changed.
+/// The record exists, but the filter cannot use it as it has asked. Nothing changed. Without `verdict`
+/// and `order`, the record is damaged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Unreadable {
     #[prost(string, tag = "1")]
     pub why: ::prost::alloc::string::String,
-    /// A reason to refuse the claim that older filters do not know. They see an unreadable record, and so reject the
-    /// request too, whatever their rule says.
+    /// `rule_changed` or `observed`.
     #[prost(message, optional, tag = "2")]
     pub verdict: ::core::option::Option<Verdict>,
-    /// Claim again with this order, to which the key belongs. Older filters take `verdict` instead.
+    /// Claim again with this order, to which the key belongs. `verdict` does not count then.
     #[prost(bytes = "vec", tag = "3")]
     pub order: ::prost::alloc::vec::Vec<u8>,
 }
@@ -1057,40 +998,6 @@ impl CannotTell {
         }
     }
 }
-/// Whether a request in observe mode has paid its order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum OrderResult {
-    /// The request had no effect on the order.
-    Unspecified = 0,
-    Paid = 1,
-    Declined = 2,
-    Unknown = 3,
-}
-impl OrderResult {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "ORDER_RESULT_UNSPECIFIED",
-            Self::Paid => "ORDER_RESULT_PAID",
-            Self::Declined => "ORDER_RESULT_DECLINED",
-            Self::Unknown => "ORDER_RESULT_UNKNOWN",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "ORDER_RESULT_UNSPECIFIED" => Some(Self::Unspecified),
-            "ORDER_RESULT_PAID" => Some(Self::Paid),
-            "ORDER_RESULT_DECLINED" => Some(Self::Declined),
-            "ORDER_RESULT_UNKNOWN" => Some(Self::Unknown),
-            _ => None,
-        }
-    }
-}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum FailKind {
@@ -1239,7 +1146,7 @@ impl Standing {
 #[repr(i32)]
 pub enum FailureCode {
     Unspecified = 0,
-    /// The rule has `stranger_keys_max` held events. A filter that does not know this code refuses the event too.
+    /// The rule has `stranger_keys_max` held events.
     RuleFull = 1,
     /// The operation's `needs_protocol` is above the server's version. Nothing has changed.
     ServerTooOld = 2,

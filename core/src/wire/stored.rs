@@ -6,31 +6,17 @@ use prost::Message;
 use super::checks::{decode_message, fixed, optional_status};
 use super::record_message::{from_message, to_message};
 use super::record_parts::decode_order;
-use super::{WireError, record_v1 as wire};
+use super::{WireError, old_records, record_v1 as wire};
 use crate::key::identity::Identity;
 use crate::record::Record;
 use crate::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 use crate::time::StoreTime;
 
 /// The first byte of a stored record. A server leaves a record with an unknown format unchanged.
-const FORMAT: u8 = 1;
-
-/// The first byte of an order's record. Older servers refuse this format, instead of dropping the
-/// records of the keys that tried to pay the order.
-const ORDER_FORMAT: u8 = 2;
-
-/// The first byte of the record of a login session, or of a key whose rule has a custom `outcomes`
-/// setting. A 0.5.0 server refuses this format, instead of mistaking a stored decline for a
-/// payment.
-const NEWER_FORMAT: u8 = 3;
-
-/// The first byte of a session that can block requests in a way that its state does not show: by a
-/// cooldown after a possible payment, or by the lock of an earlier request that may still run. A
-/// 0.6.0 server refuses this format, instead of dropping these.
-const COOLDOWN_FORMAT: u8 = 4;
+const FORMAT: u8 = 4;
 
 /// The first byte of a placeholder that reserves one of a key's storage names, such as a pointer to
-/// its record. Older servers do not know this format, so they run no request under that name.
+/// its record.
 const PLACEHOLDER: u8 = b'm';
 
 /// Encodes a placeholder that is stored instead of a record, such as a pointer to the key's other
@@ -82,20 +68,9 @@ pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
 /// The record as bytes.
 #[must_use]
 pub fn encode_record(record: Record) -> Vec<u8> {
-    // Use the oldest format that fits, so that older servers can read as many records as possible.
-    let format = if record.has_cooldown_or_guests_lock() {
-        COOLDOWN_FORMAT
-    } else if record.tries().any(|tried| tried.subject.needs_newer_server()) {
-        NEWER_FORMAT
-    } else if record.is_order() {
-        ORDER_FORMAT
-    } else {
-        FORMAT
-    };
-
     let message = to_message(record);
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
-    bytes.push(format);
+    bytes.push(FORMAT);
     // Encoding cannot fail, because a vector grows as needed.
     let _ = message.encode(&mut bytes);
     bytes
@@ -108,7 +83,8 @@ pub fn encode_record(record: Record) -> Vec<u8> {
 /// must never look like one whose lease is lost.
 pub fn decode_record(bytes: &[u8]) -> Result<Record, WireError> {
     let message = match bytes {
-        [FORMAT | ORDER_FORMAT | NEWER_FORMAT | COOLDOWN_FORMAT, message @ ..] => message,
+        [FORMAT, message @ ..] => message,
+        [format, message @ ..] if old_records::FORMATS.contains(format) => message,
         [format, ..] => return Err(WireError::Format(*format)),
         [] => return Err(WireError::Missing("format")),
     };

@@ -229,7 +229,6 @@ statistics! {
         #[serde(default, skip_serializing_if = "is_zero")]
         replayed_successes: ReplayedSuccesses = 95,
         /// All conflicts: requests that found their key, order or session running, whether they waited or got 409.
-        /// Of filters up to 0.7.0, only the 409s count.
         #[serde(default, skip_serializing_if = "is_zero")]
         found_running: FoundRunning = 99,
         /// Retries of keys that have only a status to replay, as after observe mode. Only events get that replay.
@@ -243,11 +242,10 @@ statistics! {
         #[serde(default, skip_serializing_if = "is_zero")]
         not_done_without_error: NotDoneWithoutError = 102,
         /// The part of the results `idempotency-outcome-unknown` and `idempotency-attempts-exhausted` that did
-        /// not run, such as retries of a stuck key. Filters up to 0.8.0 do not report it.
+        /// not run, such as retries of a stuck key.
         #[serde(default, skip_serializing_if = "is_zero")]
         stopped_retries: StoppedRetries = 103,
-        /// Responses of the service that leave the outcome unknown, and are no 4xx, such as a 500. Servers
-        /// count them, so that outdated filters' are included.
+        /// Responses of the service that leave the outcome unknown, and are no 4xx, such as a 500.
         #[serde(default, skip_serializing_if = "is_zero")]
         unknown_without_4xx: UnknownWithout4xx = 104,
         /// The part of the result `idempotency-gateway-overloaded` for which the gateway itself lacked CPU time.
@@ -277,7 +275,7 @@ statistics! {
         /// Requests that the rule would have rejected for another reason, such as a missing key.
         rejected: ObservedRejected = 43,
         /// Requests that Envoy itself retried or hedged. Envoy does not say whether an earlier try reached the
-        /// service. Servers up to 0.7.0 counted each of them in `prevented` or `allowed` too.
+        /// service.
         #[serde(default)]
         resent: ObservedResent = 48,
         /// Orders that were paid more than once under a rule with `once_per`. Each order counts once, when
@@ -290,7 +288,7 @@ statistics! {
         /// Requests that the rule would have answered itself, with a replay or an error.
         #[serde(default)]
         stopped: ObservedStopped = 52,
-        /// Requests that succeeded or are pending. Filters up to 0.6.0 do not report what a response means.
+        /// Requests that succeeded or are pending.
         #[serde(default, skip_serializing_if = "is_zero")]
         succeeded: ObservedSucceeded = 96,
         /// Requests that were declined.

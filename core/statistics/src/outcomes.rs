@@ -143,8 +143,8 @@ impl Sums {
 
     /// Requests that found their key running, whether they waited or got 409.
     ///
-    /// That is [`Self::found_running`]. Servers up to 0.7.0 lack that counter, so for their minutes
-    /// only the requests that got 409 count.
+    /// That is [`Self::found_running`]. Servers up to 0.7.0 did not store that counter, so for their
+    /// minutes only the requests that got 409 count.
     #[must_use]
     pub fn all_conflicts(&self) -> u64 {
         // `RequestInProgress` alone is too high: clients also get it while the server asks the

@@ -190,8 +190,7 @@ impl Execution {
 /// What a client gets if no server answers its `claim`. `None` if its request passes unguarded, as
 /// under `on_state_failure: pass`.
 pub(super) fn state_failure(rule: &Rule, claim: &Claim) -> Option<HttpResponse> {
-    // A key that looks like an unfilled template never passes unguarded: 0.3.0 rejected such keys,
-    // and an upgrade must not let them run unchecked.
+    // A key that looks like an unfilled template never passes unguarded.
     let is_template = key::template(&claim.subject.key).is_some();
     let passes = rule.passes_without_state() && !is_template;
     (!passes).then(|| state_unavailable(rule))

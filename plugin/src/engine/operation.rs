@@ -6,7 +6,7 @@
 //! is a customer's login under `one_at_a_time`, which takes the place of a key.
 
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing};
+use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Timing};
 use latchkey_core::record::{Outcome, Subject};
 use latchkey_core::seal::Lock;
 
@@ -119,7 +119,7 @@ impl Execution {
     /// The report of a final response. The `outcome` is encrypted (sealed), so that only the same
     /// key and request can open it. What the server has to know is attached unencrypted.
     fn complete_event(&self, outcome: &Outcome, secrets: &[Secret]) -> Option<FilterEvent> {
-        let mut ticket = Ticket { is_late: self.is_late(), ..self.ticket()?.clone() };
+        let mut ticket = self.ticket()?.clone();
         self.add_set_cookies(&mut ticket.subject);
 
         let lock = Lock {

@@ -378,7 +378,8 @@ fn choose_key<'k>(
     }
 }
 
-/// The variants of `namings` under which older settings or releases have stored the same request.
+/// The variants of `namings` under which the same request may be stored from before a change of
+/// the settings, or as an old key.
 fn older_namings<'a, 'r>(namings: &[Naming<'a, 'r>]) -> Vec<Naming<'a, 'r>> {
     let mut older = Vec::new();
 
@@ -389,14 +390,12 @@ fn older_namings<'a, 'r>(namings: &[Naming<'a, 'r>]) -> Vec<Naming<'a, 'r>> {
     }
 
     for naming in namings {
-        // Earlier releases read some keys differently.
         let former_names = naming.key.iter().flat_map(Found::former_names);
         older.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
 
         if naming.scope == KeyScope::Url {
-            // Keys are scoped by URL, so also look the key up under older forms of the URL: earlier
-            // fingerprint settings excluded other query parameters, and Latchkey 0.4.0 excluded
-            // none.
+            // Keys are scoped by URL, so also look the key up under other forms of the URL: earlier
+            // fingerprint settings excluded other query parameters, or none.
             let configured = naming.recipes.iter().map(|recipe| recipe.query_exclude.as_slice());
             let none: &[String] = &[];
             for query_exclude in configured.chain([none]) {

@@ -95,7 +95,6 @@ fn new_observation(rule: &Rule, headers: &[(String, String)]) -> Observation {
         rule: rule.name.clone(),
         request: description::request(rule, headers, ""),
         request_id: description::request_id(rule, headers),
-        ttl_us: rule.terms.ttl_us,
         ..Observation::default()
     }
 }
@@ -266,7 +265,6 @@ fn client_for_comparing(config: &Config, rule: &Rule, client: &str) -> Option<Id
 
 #[cfg(test)]
 mod tests {
-    use latchkey_core::wire::state_v1::ObservedOrder;
     use serde_json::json;
 
     use super::super::tests::{config, request, without};
@@ -274,6 +272,14 @@ mod tests {
     use super::*;
 
     fn observe(fields: &serde_json::Value, headers: Headers, body: &[u8]) -> Observation {
+        observe_with_order(fields, headers, body).0
+    }
+
+    fn observe_with_order(
+        fields: &serde_json::Value,
+        headers: Headers,
+        body: &[u8],
+    ) -> (Observation, Option<Subject>) {
         let mut fields = fields.clone();
         fields["mode"] = json!("observe");
         let config = config(&fields);
@@ -281,19 +287,14 @@ mod tests {
         let sent = Headers(headers.0.clone());
         let decision = admit(&config, headers, &()).decision;
         if let Decision::ObserveRefused(problem) = &decision {
-            return rejected(rule, problem, sent, &(), &[]);
+            return (rejected(rule, problem, sent, &(), &[]), None);
         }
         let Decision::Observe(plan) = decision else { panic!("not observed: {decision:?}") };
         let secrets = [Secret::new("1".to_owned(), b"secret")];
         let watched = plan.observe(&config, &secrets, ExecutionId([1; 16]), "", body).unwrap();
         let order =
             watched.claim.map(|claim| claim.subject).filter(|subject| subject.order.is_some());
-        let order = order.map(|subject| ObservedOrder {
-            identity: Identity::of(&subject).0.to_vec(),
-            label: subject.label,
-            ..<_>::default()
-        });
-        Observation { order, ..watched.observation }
+        (watched.observation, order)
     }
 
     #[test]
@@ -328,9 +329,9 @@ mod tests {
     fn observe_mode_records_the_order_id_even_if_the_key_is_missing_or_invalid() {
         let fields = json!({ "once_per": "x-order", "open_to_strangers": false });
         let order = [("x-order", &b"1001"[..])];
-        let with_key = observe(&fields, request(&order), b"1");
-        let identity = |seen: &Observation| seen.order.clone().unwrap().identity;
-        assert_eq!(with_key.order.as_ref().unwrap().label, "1001");
+        let (with_key, keys_order) = observe_with_order(&fields, request(&order), b"1");
+        let keys_order = keys_order.unwrap();
+        assert_eq!(keys_order.label, "1001");
         assert_eq!(with_key.name, observe(&json!({}), request(&order), b"1").name);
         assert!(with_key.other_name.is_empty());
 
@@ -339,13 +340,13 @@ mod tests {
         for (headers, rejected) in
             [(without("idempotency-key", &order), "key_missing"), (invalid, "key_invalid")]
         {
-            let seen = observe(&fields, headers, b"2");
+            let (seen, order) = observe_with_order(&fields, headers, b"2");
             assert_eq!((seen.rejected.as_str(), seen.name.len()), (rejected, 0));
-            assert_eq!(identity(&seen), identity(&with_key));
+            assert_eq!(Identity::of(&order.unwrap()), Identity::of(&keys_order));
         }
 
-        let no_order = observe(&fields, request(&[]), b"1");
-        assert_eq!((no_order.rejected.as_str(), no_order.order), ("order_missing", None));
+        let (no_order, order) = observe_with_order(&fields, request(&[]), b"1");
+        assert_eq!((no_order.rejected.as_str(), order), ("order_missing", None));
         assert_eq!(no_order.name, with_key.name);
     }
 

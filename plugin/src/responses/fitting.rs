@@ -84,7 +84,7 @@ impl HttpResponse {
             rule.is_for_events() && is_event_refusal(self.status, self.has_key_succeeded);
         if is_refusal && recipient.has_other_body(made_for) && self.outcome == REPLAYED {
             // Tell the sender to retry: the stored rejection may be that of a forged webhook event
-            // with another body. Only an older server replays such a rejection.
+            // with another body. Only an old record has such a rejection for all bodies.
             return Some(Self::problem(&retry_later(0, rule), &rule.responses));
         }
 

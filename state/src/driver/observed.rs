@@ -23,10 +23,10 @@ use latchkey_core::transition::observed::{self, Answer, Forecast, News};
 use super::Driver;
 use super::locations::NextStep;
 use super::placeholders::{KeyUpdate, Replacement};
+use crate::Name;
 use crate::bookkeeping::SideUpdates;
 use crate::labels::LabelNote;
 use crate::search::SearchTerms;
-use crate::{Name, StoreError};
 
 /// The result of storing the observe mode requests of one key or order.
 #[derive(Default)]
@@ -80,33 +80,6 @@ impl Driver {
             added.news.extend(news);
         }
         decided
-    }
-
-    /// Up to 0.5.0, observe mode stored placeholders instead of records. Converts them for the keys
-    /// in `subjects`, and returns those keys that exist in the store.
-    ///
-    /// # Errors
-    /// If the store cannot be reached.
-    pub async fn adopt_observed(
-        &self,
-        subjects: &BTreeMap<Identity, Subject>,
-    ) -> Result<Vec<Identity>, StoreError> {
-        let adopting = self.update_keys(subjects, |subject, stored, now| match stored? {
-            Stored::Mark(placeholder) => {
-                placeholder.record(subject.clone(), now).map(Stored::Record)
-            }
-            Stored::Record(_) => None,
-        });
-
-        let mut existing = Vec::new();
-        for (name, update) in adopting.await {
-            let update = update?;
-            self.update_bookkeeping(name, &update, subjects.get(&name).into_iter());
-            if update.current().is_some() {
-                existing.push(name);
-            }
-        }
-        Ok(existing)
     }
 
     /// Groups the observe mode requests in `runs` by the storage name that enforce mode would
@@ -174,7 +147,7 @@ impl Driver {
 
     /// Updates the search index and the label's list of keys for the written record. Also indexes
     /// the keys and ids of `requests`.
-    fn update_bookkeeping<'s>(
+    pub(crate) fn update_bookkeeping<'s>(
         &self,
         Identity(name): Identity,
         update: &KeyUpdate,
@@ -212,8 +185,7 @@ fn record_to_extend(
                 return Ok(None);
             }
 
-            // An older filter sends only the key's digest, and must not change another namespace's
-            // record.
+            // The name of an old record can be a digest that another namespace's gateway has sent.
             let is_own = record.subject.namespace == subject.namespace
                 && record.is_order() == subject.order.is_some();
             if is_own { Ok(Some(record.clone())) } else { Err(CannotTell::RuleChanged) }
@@ -223,7 +195,7 @@ fn record_to_extend(
                 return Ok(None);
             }
 
-            // Up to 0.5.0, observe mode stored a placeholder (a `Mark`) instead of a record.
+            // An old placeholder can stand for an observed request.
             let stands_for_record = matches!(placeholder.kind, PlaceholderKind::Observed { .. })
                 && placeholder.counts(&subject.namespace, env.now);
             if stands_for_record {

@@ -78,7 +78,7 @@ impl KeyUpdate {
     }
 
     /// The key's current value in the store.
-    pub(super) fn current(&self) -> Option<&Stored> {
+    pub(crate) fn current(&self) -> Option<&Stored> {
         match &self.written {
             Some(replacement) => Some(&replacement.stored),
             None => self.before.as_ref(),

@@ -75,7 +75,7 @@ impl Driver {
         self.unlist_past_sessions(&mut records).await?;
 
         // Move keys that wait for a retry out of the list of open records only if that list is
-        // long: a short list is cheap to read, and older servers miss the moved keys.
+        // long: a short list is cheap to read.
         let unlisted = if next.is_some() { self.unlist_waiting(&records).await? } else { 0 };
         Ok(Swept { dropped, unlisted, next })
     }

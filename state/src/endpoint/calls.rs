@@ -19,14 +19,14 @@ use tokio::time::timeout;
 use tracing::Instrument as _;
 
 use super::batch::Batch;
-use super::reports::{self, Call};
+use super::reports;
 use super::tokens::Access;
 use super::{
     BatchResult, CallError, Endpoint, PROTOBUF, REQUEST_BYTES_MAX, Room, STORE_TIMEOUT, Tokens,
-    authenticate, gateways,
+    authenticate, filter_version, gateways,
 };
 use crate::statistics::{Note, UnguardedCounts};
-use crate::{Applied, Incident, StoreError};
+use crate::{Applied, Incident};
 
 /// An HTTP request whose caller is authenticated, and whose body has been read.
 struct Received<'a> {
@@ -43,8 +43,6 @@ struct GatewayCounts {
     /// Empty if the gateway has sent none, or one that is too long.
     namespace: String,
     unguarded: UnguardedCounts,
-    /// Whether the filter reports what its clients got. If not, the server infers that.
-    reports_results: bool,
 }
 
 impl GatewayCounts {
@@ -56,7 +54,6 @@ impl GatewayCounts {
                 unkeyed: gateway.unkeyed,
                 state_failures: gateway.state_failures,
             },
-            reports_results: gateway.reports_results,
         }
     }
 }
@@ -114,6 +111,7 @@ impl Endpoint {
         let mut gateway_counts = GatewayCounts::default();
         let mut seen_stamp = None;
         if let Some(gateway) = gateway {
+            filter_version::check(&gateway).inspect_err(|error| log.failed(error))?;
             gateway_counts = GatewayCounts::of(&gateway);
             seen_stamp = self.exchange_seen_stamp(&gateway, access);
             self.0.gateways.note(gateway, gateways::now());
@@ -200,11 +198,6 @@ impl Endpoint {
         self.note_for_reports(now, notes);
 
         statistics.note_unguarded(now, &gateway.namespace, gateway.unguarded);
-        if !gateway.reports_results {
-            statistics.infer_results(now, notes);
-            statistics.infer_results_without_claim(now, &gateway.namespace, gateway.unguarded);
-        }
-
         self.note_incidents(now, incidents);
     }
 
@@ -222,25 +215,17 @@ impl Endpoint {
         body: Bytes,
         access: Option<&Access>,
     ) -> Result<Vec<u8>, CallError> {
-        let calls = reports::decode(body, self.0.driver.moment().now)?;
-        if let Some(access) = access {
-            let mut namespaces = calls.iter().flat_map(|call| call.reported.namespaces());
-            if let Some(forbidden) = namespaces.find(|name| !access.allows(name)) {
-                return Err(CallError::Namespace(forbidden.clone()));
-            }
+        let call = reports::decode(body, self.0.driver.moment().now)?;
+        if let Some(access) = access
+            && let Some(forbidden) = call.reported.namespaces().find(|name| !access.allows(name))
+        {
+            return Err(CallError::Namespace(forbidden.clone()));
         }
 
-        match timeout(STORE_TIMEOUT, self.take_calls(calls)).await {
+        match timeout(STORE_TIMEOUT, self.take_call(call)).await {
             Ok(Ok(())) => Ok(reports::reply()),
             Ok(Err(error)) => Err(CallError::Unavailable(error.to_string())),
             Err(_) => Err(CallError::Unavailable("the store did not respond in time".to_owned())),
         }
-    }
-
-    async fn take_calls(&self, calls: Vec<Call>) -> Result<(), StoreError> {
-        for call in calls {
-            self.take_call(call).await?;
-        }
-        Ok(())
     }
 }

@@ -38,9 +38,8 @@ impl Endpoint {
     /// requests or refused webhooks is stored before this returns. One with nothing but counts
     /// waits in memory for the next flush.
     pub(super) async fn take_call(&self, call: Call) -> Result<(), StoreError> {
-        // An old filter's call has no id, and an empty call has nothing to count twice. Neither
-        // needs a receipt.
-        if call.id.is_empty() || call.is_empty() {
+        // An empty call has nothing to count twice, so it needs no receipt.
+        if call.is_empty() {
             return self.count_call(call).await;
         }
 
@@ -80,7 +79,7 @@ impl Endpoint {
             self.count_in_memory(&mut call, now);
         }
 
-        let Call { id, bytes, arrived_at, mut reported, .. } = call;
+        let Call { bytes, arrived_at, mut reported, .. } = call;
         add_to_ages(&mut reported, now.since(arrived_at));
 
         let namespace = reported.namespace.clone();
@@ -89,7 +88,7 @@ impl Endpoint {
 
         // The gateway will repeat the failed call, but servers will skip that copy, because its
         // receipt exists. So queue the refused webhook events here, as a call with a new id.
-        if result.is_err() && !id.is_empty() && !refusals.is_empty() {
+        if result.is_err() && !refusals.is_empty() {
             self.0.receipts.put(Call {
                 id: fastrand::u128(..).to_be_bytes().to_vec(),
                 bytes,
@@ -124,10 +123,6 @@ impl Endpoint {
 
         statistics.note_waits(now, &call.waited);
         self.note_for_reports(now, &call.waited);
-        if !call.reports_results {
-            // An old filter does not say what its clients got.
-            statistics.infer_results(now, &call.waited);
-        }
 
         for event in &call.differing_events {
             statistics.note_differing_event(now, [namespace, &event.rule, &event.client]);

@@ -4,7 +4,9 @@ use axum::http::header::{CONNECTION, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use latchkey_core::wire::NOT_APPLIED_HEADER;
+use semver::Version;
 
+use super::filter_version::FILTER_VERSION_MIN;
 use super::tokens::Denied;
 use super::{
     BatchResult, BodyError, OPERATIONS_MAX, PROTOBUF, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, problem,
@@ -20,6 +22,8 @@ pub(crate) enum CallError {
     Unauthorised,
     /// The call has a key outside its caller's namespaces.
     Namespace(String),
+    /// The gateway's filter has this version, which is too old.
+    OldFilter(Version),
     /// The call's `Content-Type` is wrong.
     WrongMediaType,
     /// The call has too many bytes.
@@ -61,7 +65,8 @@ impl CallError {
     pub(super) fn result(&self) -> BatchResult {
         match self {
             Self::Browser | Self::Unauthorised | Self::Namespace(_) => BatchResult::Unauthorised,
-            Self::WrongMediaType
+            Self::OldFilter(_)
+            | Self::WrongMediaType
             | Self::TooLarge
             | Self::TooMany
             | Self::Incomplete
@@ -72,7 +77,7 @@ impl CallError {
 
     pub(super) fn status(&self) -> StatusCode {
         match self {
-            Self::Browser | Self::Namespace(_) => StatusCode::FORBIDDEN,
+            Self::Browser | Self::Namespace(_) | Self::OldFilter(_) => StatusCode::FORBIDDEN,
             Self::Unauthorised => StatusCode::UNAUTHORIZED,
             Self::WrongMediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Self::TooLarge | Self::TooMany => StatusCode::PAYLOAD_TOO_LARGE,
@@ -94,6 +99,10 @@ impl CallError {
             Self::Namespace(name) => {
                 format!("This gateway may not use the namespace `{name}`. Change the token file.")
             }
+            Self::OldFilter(version) => format!(
+                "The filter {version} is too old for this server, which needs {FILTER_VERSION_MIN} \
+                 or later. Upgrade the filter with `latchkey envoy-config --into`, and restart Envoy."
+            ),
             Self::WrongMediaType => format!("Send `content-type: {PROTOBUF}`."),
             Self::TooLarge => {
                 format!("The request is longer than {REQUEST_BYTES_MAX} bytes. Send it in parts.")
@@ -125,6 +134,7 @@ impl IntoResponse for CallError {
             }
             Self::Browser
             | Self::Namespace(_)
+            | Self::OldFilter(_)
             | Self::WrongMediaType
             | Self::TooLarge
             | Self::TooMany

@@ -54,7 +54,6 @@ struct Worker {
     namespace: String,
     executions_in_flight: u32,
     timeout_ms: u32,
-    reports_results: bool,
     last_seen: Instant,
     first_seen: Instant,
 }
@@ -75,9 +74,6 @@ pub struct GatewaySeen {
     /// The worker's rules. `None` until a worker with the same configuration has reported their
     /// names.
     pub rules: Option<Arc<RuleModes>>,
-    /// Whether the worker reports how its requests were answered, for the statistics. Filters up to
-    /// 0.5.0 do not.
-    pub reports_results: bool,
     /// How many executions the worker had in flight when it last called.
     pub executions_in_flight: u32,
     /// When the worker last called.
@@ -140,7 +136,7 @@ impl Gateways {
             state_failures: _,
             sighting: _,
             timeout_ms,
-            reports_results,
+            reports_results: _,
             enforcing_rules: enforcing,
             observing_rules: observing,
         } = gateway;
@@ -173,19 +169,18 @@ impl Gateways {
                 namespace,
                 executions_in_flight,
                 timeout_ms,
-                reports_results,
                 last_seen: now,
                 first_seen,
             },
         );
     }
 
-    /// The `state.timeout_ms` of the live workers. Older filters do not send it.
+    /// The `state.timeout_ms` of the live workers.
     #[must_use]
     pub fn timeouts_ms(&self) -> BTreeSet<u32> {
         let workers = self.workers.lock();
         let live = workers.values().filter(|worker| worker.last_seen.elapsed() <= GATEWAY_LIVE);
-        live.map(|worker| worker.timeout_ms).filter(|ms| *ms > 0).collect()
+        live.map(|worker| worker.timeout_ms).collect()
     }
 
     /// The namespaces of all known workers.
@@ -193,8 +188,7 @@ impl Gateways {
     pub fn namespaces(&self) -> BTreeSet<String> {
         let workers = self.workers.lock();
         let names: BTreeSet<_> = workers.values().map(|worker| worker.namespace.as_str()).collect();
-        // Skip empty names: gateways of older versions do not send their namespace.
-        names.into_iter().filter(|name| !name.is_empty()).map(str::to_owned).collect()
+        names.into_iter().map(str::to_owned).collect()
     }
 
     /// The workers, sorted by node and worker id, except those that have been silent for too long.
@@ -219,7 +213,6 @@ impl Gateways {
             configuration_hash: hex::encode(&worker.configuration_hash),
             namespace: worker.namespace.clone(),
             rules: self.configurations.lock().get(&worker.namespace, &worker.configuration_hash),
-            reports_results: worker.reports_results,
             executions_in_flight: worker.executions_in_flight,
             last_seen: worker.last_seen,
             first_seen: worker.first_seen,
@@ -272,7 +265,7 @@ mod tests {
         Gateway {
             node: node.to_owned(),
             worker: vec![1],
-            filter_version: "0.1.0".to_owned(),
+            filter_version: "1.2.3".to_owned(),
             configuration_hash: vec![0xab],
             executions_in_flight,
             ..Gateway::default()

@@ -45,6 +45,7 @@ mod caller;
 mod calls;
 mod counting;
 mod error;
+mod filter_version;
 mod gateways;
 mod last_ping;
 mod meters;
@@ -72,9 +73,6 @@ use receipts::Receipts;
 use tokens::Access;
 
 pub use latchkey_core::wire::{BATCH_PATH, OBSERVATIONS_PATH};
-
-/// The path that filters of 0.1.0 call. Their messages are a subset of the current ones.
-const BATCH_PATH_V1: &str = "/state/v1/batch";
 
 /// The media type of requests and replies.
 pub const PROTOBUF: &str = "application/x-protobuf";
@@ -192,7 +190,6 @@ impl Endpoint {
     pub fn router(&self) -> Router {
         Router::new()
             .route(BATCH_PATH, post(post_batch))
-            .route(BATCH_PATH_V1, post(post_batch))
             .route(OBSERVATIONS_PATH, post(post_reports))
             .route(&format!("/{SERVICE}/{METHOD}"), post(stream::open))
             .with_state(self.clone())
@@ -320,12 +317,20 @@ impl Endpoint {
     }
 }
 
+/// Whether a line that was last `logged` at that time is due again. If so, notes the time.
+fn is_time_to_log(logged: &Mutex<Option<Instant>>) -> bool {
+    let mut logged = logged.lock();
+    let is_due = logged.is_none_or(|at| at.elapsed() > LOG_INTERVAL);
+    if is_due {
+        *logged = Some(Instant::now());
+    }
+    is_due
+}
+
 /// Logs that a gateway was rejected, at most once in [`LOG_INTERVAL`].
 fn log_rejected_gateway(certificate: &[String], has_token: bool) {
     static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
-    let mut logged = LOGGED.lock();
-    if logged.is_none_or(|at| at.elapsed() > LOG_INTERVAL) {
-        *logged = Some(Instant::now());
+    if is_time_to_log(&LOGGED) {
         warn!(
             ?certificate,
             has_token, "rejected a gateway: its token or certificate is unknown or has expired"

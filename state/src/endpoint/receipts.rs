@@ -54,8 +54,7 @@ impl Receipts {
     /// Queues `call`, unless a copy of it waits already. Returns the name of the call's receipt, or
     /// `None` if there is no room for the call.
     pub(super) fn put(&self, call: Call) -> Option<Name> {
-        // The word "results" must stay: servers of 0.6.0 derive the same name, so old and new
-        // servers see each other's receipts.
+        // All servers on a store must derive the same name, also during an upgrade.
         let name = Name(framed_digest([b"results", call.reported.namespace.as_bytes(), &call.id]));
 
         let mut waiting = self.waiting.lock();

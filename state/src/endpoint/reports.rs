@@ -10,9 +10,7 @@ use std::collections::BTreeMap;
 use axum::body::Bytes;
 use latchkey_core::record::journal::ObservedRun;
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::state_v1::{
-    self as wire, Observation, ObservationsReply, ObservedOrder, Waited,
-};
+use latchkey_core::wire::state_v1::{self as wire, Observation, ObservationsReply, Waited};
 use latchkey_core::wire::{Message, TEXT_BYTES_MAX, decode_run};
 
 use super::batch::decode_one;
@@ -50,10 +48,8 @@ struct Envelope {
     differing_events: Vec<Bytes>,
     #[prost(btree_map = "string, uint64", tag = "6")]
     lost: BTreeMap<String, u64>,
-    #[prost(bytes = "bytes", repeated, tag = "7")]
-    results: Vec<Bytes>,
-    #[prost(bool, tag = "8")]
-    reports_results: bool,
+    #[prost(message, optional, tag = "7")]
+    results: Option<ResultEnvelope>,
     #[prost(bytes = "vec", tag = "9")]
     id: Vec<u8>,
     #[prost(string, tag = "10")]
@@ -65,8 +61,6 @@ struct Envelope {
 /// A `ResultReport` whose counts are still encoded, so that their number can be checked first.
 #[derive(Clone, PartialEq, prost::Message)]
 struct ResultEnvelope {
-    #[prost(bytes = "vec", tag = "1")]
-    id: Vec<u8>,
     #[prost(uint64, tag = "2")]
     ago_us: u64,
     #[prost(bytes = "bytes", repeated, tag = "3")]
@@ -78,7 +72,7 @@ struct ResultEnvelope {
 /// The reports that are counted together, and once.
 #[derive(Default)]
 pub(super) struct Call {
-    /// Empty from a filter up to 0.6.0, whose calls count each time that they arrive.
+    /// The same in each resend.
     pub(super) id: Vec<u8>,
     /// The call's encoded size, which counts against the memory for waiting calls.
     pub(super) bytes: usize,
@@ -91,8 +85,6 @@ pub(super) struct Call {
     /// The webhook events that were delivered again with another body.
     pub(super) differing_events: Vec<Observation>,
     pub(super) results: Option<Report>,
-    /// False from a filter up to 0.5.0, which does not say what its clients got.
-    pub(super) reports_results: bool,
 }
 
 /// The Envoy worker that has sent a call.
@@ -127,9 +119,8 @@ impl Call {
     }
 }
 
-/// Decodes a gateway's reports, usually into one [`Call`]. A filter of 0.6.0 gives each report of
-/// results its own id, so each of these becomes a further call.
-pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError> {
+/// Decodes a gateway's reports.
+pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Call, CallError> {
     let bytes = body.len();
     let Envelope {
         namespace,
@@ -139,7 +130,6 @@ pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError
         differing_events,
         lost,
         results,
-        reports_results,
         id,
         node,
         worker,
@@ -147,11 +137,13 @@ pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError
     if namespace.len().max(node.len()) > TEXT_BYTES_MAX {
         return Err(invalid("the namespace or the gateway's name is too long"));
     }
+    if id.is_empty() {
+        return Err(invalid("the call has no id"));
+    }
 
     let waited = decode_waits(waited, &namespace)?;
     let differing_events = decode_observations(differing_events)?;
-    let mut calls = decode_result_reports(results, &namespace, now)?;
-    let results = take_results_with_id(&mut calls, &id);
+    let results = results.map(|results| decode_results(results, &namespace, now)).transpose()?;
 
     let observations = decode_observations(observations)?;
     let refusals = decode_observations(refusals)?;
@@ -162,24 +154,7 @@ pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError
 
     let sender = Sender::new(node, &worker);
     let reported = Reported { namespace, observations, refusals, lost };
-    calls.push(Call {
-        id,
-        bytes,
-        arrived_at: now,
-        sender,
-        reported,
-        waited,
-        differing_events,
-        results,
-        reports_results,
-    });
-    Ok(calls)
-}
-
-/// Takes the last report of results out of `calls` if it has this `id`. Such a report belongs to
-/// the call that carried it, and is no call of its own.
-fn take_results_with_id(calls: &mut Vec<Call>, id: &[u8]) -> Option<Report> {
-    calls.pop_if(|call| call.id == id)?.results
+    Ok(Call { id, bytes, arrived_at: now, sender, reported, waited, differing_events, results })
 }
 
 /// Takes the encoded *run* out of `observation`: the claim and the result that an enforcing gateway
@@ -210,7 +185,7 @@ fn decode_waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallE
     let mut notes = Vec::new();
     for bytes in encoded {
         let waited = Waited::decode(bytes).map_err(invalid)?;
-        let result = waited.result_of_any_version();
+        let result = waited.result();
         let (claim, _) = decode_one(waited.claim.into());
         let claim = claim.map_err(invalid)?;
         let status = waited.status.try_into().map_err(invalid)?;
@@ -224,42 +199,22 @@ fn decode_waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallE
     Ok(notes)
 }
 
-/// Decodes each report of results into a [`Call`] of its own, with that report's id.
-fn decode_result_reports(
-    encoded: Vec<Bytes>,
+fn decode_results(
+    results: ResultEnvelope,
     namespace: &str,
     now: StoreTime,
-) -> Result<Vec<Call>, CallError> {
-    if encoded.len() > REPORTS_MAX {
+) -> Result<Report, CallError> {
+    let ResultEnvelope { ago_us, counts, misses } = results;
+    if counts.len() + misses.len() > RESULT_COUNTS_MAX {
         return Err(CallError::TooMany);
     }
 
-    let mut calls = Vec::new();
-    let mut counts_left = RESULT_COUNTS_MAX;
-    for report in encoded {
-        let bytes = report.len();
-        let ResultEnvelope { id, ago_us, counts, misses } =
-            ResultEnvelope::decode(report).map_err(invalid)?;
-        counts_left =
-            counts_left.checked_sub(counts.len() + misses.len()).ok_or(CallError::TooMany)?;
-
-        let report = Report {
-            namespace: namespace.to_owned(),
-            at_s: seconds(StoreTime(now.0.saturating_sub(ago_us))),
-            counts: counts.into_iter().map(decode_result_count).collect::<Result<_, _>>()?,
-            misses: misses.into_iter().map(decode_miss_count).collect::<Result<_, _>>()?,
-        };
-        let reported = Reported { namespace: namespace.to_owned(), ..Reported::default() };
-        calls.push(Call {
-            id,
-            bytes,
-            arrived_at: now,
-            reported,
-            results: Some(report),
-            ..Call::default()
-        });
-    }
-    Ok(calls)
+    Ok(Report {
+        namespace: namespace.to_owned(),
+        at_s: seconds(StoreTime(now.0.saturating_sub(ago_us))),
+        counts: counts.into_iter().map(decode_result_count).collect::<Result<_, _>>()?,
+        misses: misses.into_iter().map(decode_miss_count).collect::<Result<_, _>>()?,
+    })
 }
 
 fn decode_result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
@@ -267,9 +222,6 @@ fn decode_result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
         Message::decode(bytes).map_err(invalid)?;
     let requests = checked_count(requests, &[&rule, &client])?;
     let result = RequestResult::named(&result);
-    // Filters up to 0.7.0 do not count conflicts. Only their 409s show that a key was running.
-    let conflicts_of_old_filter =
-        if result == RequestResult::RequestInProgress { requests } else { 0 };
 
     Ok(ResultCount {
         rule,
@@ -278,7 +230,7 @@ fn decode_result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
         result,
         headline: Statistic::of_headline(result, &headline),
         requests,
-        conflicts: conflicts.unwrap_or(conflicts_of_old_filter).min(requests),
+        conflicts: conflicts.unwrap_or_default().min(requests),
     })
 }
 
@@ -305,9 +257,9 @@ fn checked_count(requests: u64, names: &[&str]) -> Result<u64, CallError> {
     Ok(requests.min(u32::MAX.into()))
 }
 
-/// The reply to a gateway's report. It tells the filter what this server supports.
+/// The reply to a gateway's report.
 pub(super) fn reply() -> Vec<u8> {
-    ObservationsReply { knows_orders: true, counts_once: true }.encode_to_vec()
+    ObservationsReply { counts_once: true }.encode_to_vec()
 }
 
 fn decode_observations(encoded: Vec<Bytes>) -> Result<Vec<Observation>, CallError> {
@@ -321,22 +273,11 @@ fn decode_observations(encoded: Vec<Bytes>) -> Result<Vec<Observation>, CallErro
     if !reports.iter().all(has_valid_lengths) {
         return Err(invalid("a text is too long"));
     }
-    if !reports.iter().filter_map(|report| report.order.as_ref()).all(is_valid_order) {
-        return Err(invalid("an order is invalid"));
-    }
     Ok(reports)
 }
 
 fn invalid(error: impl std::fmt::Display) -> CallError {
     CallError::Undecodable(error.to_string())
-}
-
-/// Checks the field lengths of a reported order. An order that is stored without a fingerprint
-/// could not be read again.
-fn is_valid_order(order: &ObservedOrder) -> bool {
-    order.identity.len() == DIGEST_BYTES
-        && order.fingerprint.len() == DIGEST_BYTES
-        && order.label.len() <= TEXT_BYTES_MAX
 }
 
 fn has_valid_lengths(report: &Observation) -> bool {

@@ -26,7 +26,7 @@ pub const SPANS_MAX: usize = 10;
 
 /// The most requests without a claim that a worker can report in one call. It is far more than a
 /// worker can handle between two calls.
-pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
+const UNGUARDED_MAX: u64 = 100_000_000;
 
 /// A gateway's requests that have claimed no key.
 #[derive(Clone, Copy, Default)]

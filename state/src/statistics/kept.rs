@@ -30,8 +30,7 @@ pub(super) struct SourcesJson(pub(super) String);
 
 /// The JSON array in which a [`MinuteRow`] is stored.
 ///
-/// A pair is `[rule, client, counts]`, and a heading is `[namespace, sources, []]`. Older servers
-/// read a heading as a pair without counts, so they skip it and ignore its sources.
+/// A pair is `[rule, client, counts]`, and a heading is `[namespace, sources, []]`.
 type RowArray = (String, String, Vec<Count>);
 
 impl From<RowArray> for MinuteRow {

@@ -13,7 +13,6 @@
 //! * Which keys and clients were rejected is in [`reports`](crate::reports).
 
 mod counted;
-mod deprecated;
 mod gathered;
 mod hours;
 mod incidents;

@@ -187,7 +187,7 @@ fn visit_minute(start_s: u64, text: &str, range: &Range<u64>, visit: &mut impl F
 }
 
 /// The size of the largest stored minute of statistics within `range`, as the hourly totals record
-/// it. Servers up to 0.5.0 do not. `None` without such totals, or if `range` is at most an hour.
+/// it. Old totals do not. `None` without such totals, or if `range` is at most an hour.
 async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usize>, StoreError> {
     if range.end.saturating_sub(range.start) <= Width::Hour.seconds() {
         return Ok(None);

@@ -105,7 +105,6 @@ fn ticket(rule: &str, client: &str) -> Ticket {
         terms: terms(),
         subject: subject(rule, client),
         gateway: "edge-1".into(),
-        is_late: false,
     }
 }
 

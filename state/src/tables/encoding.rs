@@ -15,8 +15,8 @@ pub trait Encoding<T> {
     fn decode(&self, name: Name, text: &str) -> Option<T>;
 }
 
-/// The default encoding of table rows. A table uses another only to stay compatible with an earlier
-/// release, or to sign or encrypt rows.
+/// The default encoding of table rows. A table uses another only to read old rows,
+/// or to sign or encrypt rows.
 #[derive(Clone, Copy, Debug)]
 pub struct Json;
 

@@ -128,7 +128,6 @@ pub async fn mark_as_moved(
     place: String,
 ) -> Result<(), StoreError> {
     let mut mark = whole.clone();
-    // Versions up to 0.6.0 do not know `moved_to`, but refuse an incomplete store.
     mark.incomplete = true;
     mark.moved_to = Some(place);
 

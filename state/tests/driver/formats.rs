@@ -7,7 +7,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 use latchkey_core::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::{WireError, decode_operation, decode_stored, state_v1};
+use latchkey_core::wire::decode_stored;
 use latchkey_state::Collection;
 use latchkey_state::statistics::Statistic;
 
@@ -75,10 +75,4 @@ fn the_stored_numbers_that_identify_collections_and_statistics_never_change() {
         assert_eq!(Statistic::from_name(name).map(Statistic::position), Some(position), "{name}");
     }
     assert_eq!(Statistic::from_name("first executions"), None);
-}
-
-#[test]
-fn a_filter_that_cannot_store_outcomes_gets_no_claim() {
-    let claim = state_v1::Operation { identity: vec![7; 32], ..state_v1::Operation::default() };
-    assert_eq!(decode_operation(claim), Err(WireError::OldFilter));
 }

@@ -436,7 +436,6 @@ impl Play {
             terms: terms(OnAmbiguous::Reexecute),
             subject: subject(),
             gateway: "lost".to_owned(),
-            is_late: false,
         })
     }
 }

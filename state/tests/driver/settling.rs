@@ -23,7 +23,6 @@ fn foreign(fence: Fence) -> Ticket {
         terms: terms(OnAmbiguous::Reexecute),
         subject: subject(),
         gateway: "gateway 9".to_owned(),
-        is_late: false,
     }
 }
 

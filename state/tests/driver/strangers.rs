@@ -322,7 +322,7 @@ async fn a_real_webhooks_late_success_takes_its_key_back_from_a_forged_event() {
     let real = run(&world, 0, event(0, 1), 500).await;
     let forged = || Claim { candidates: vec![candidate(2, "2026-12")], ..event(0, 2) };
     run(&world, 0, forged(), 400).await;
-    world.complete(0, &Ticket { is_late: true, ..real }, response(7)).await;
+    world.complete(0, &real, response(7)).await;
     assert_eq!(
         world.claim_as(0, event(0, 3)).await,
         Reply::NotClaimed(Verdict::Completed(response(7)))

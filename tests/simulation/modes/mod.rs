@@ -286,10 +286,12 @@ impl Shop {
             Upstream::answer(200, &[])
         };
         assert!(reply.status == Some(200) || self.is_moving, "{:?}", reply.body);
-        for observation in std::mem::take(&mut report.observations) {
+        for (index, observation) in std::mem::take(&mut report.observations).into_iter().enumerate()
+        {
+            let id = [&report.id[..], &index.to_be_bytes()].concat();
             self.reports.push((
                 self.clock.now().0,
-                Observations { observations: vec![observation], id: Vec::new(), ..report.clone() },
+                Observations { observations: vec![observation], id, ..report.clone() },
             ));
         }
         self.gateways[at].end_call(id, &reply);

@@ -160,7 +160,7 @@ impl Gateway {
 async fn call(stream: &mut TcpStream, operation: Operation) -> anyhow::Result<Reply> {
     let body = encode(vec![operation])?;
     let mut request = format!(
-        "POST /state/v1/batch HTTP/1.1\r\nhost: latchkey\r\ncontent-type: application/x-protobuf\r\n\
+        "POST /state/v2/batch HTTP/1.1\r\nhost: latchkey\r\ncontent-type: application/x-protobuf\r\n\
          content-length: {}\r\n\r\n",
         body.len()
     )

@@ -206,7 +206,6 @@ impl Contents {
         let keys = check["keys"].as_u64().context("no keys")?;
         Ok(Self {
             keys,
-            // Versions up to 0.5.0 count marks among the keys.
             marks: (entries("keys") + entries("key_aliases")).saturating_sub(keys),
             labels: entries("labels"),
             bytes: kinds.values().filter_map(|kind| kind["bytes"].as_u64()).sum(),

@@ -122,7 +122,7 @@ pub(super) struct State {
     /// Sends the calls to the server over long streams, which is faster than an HTTP request for each call.
     /// A worker has up to two streams, and each picks its server again every 30 s.
     ///
-    /// Where a stream cannot work, as with an older server or behind a proxy that buffers, the filter uses
+    /// Where a stream cannot work, as behind a proxy that buffers, the filter uses
     /// HTTP. Envoy's log says why, once, at the level `info`. The filter tries a stream again within five
     /// minutes.
     ///

@@ -148,7 +148,7 @@ pub(super) const SNS: Sender = Sender {
     timeout_s: Some(15),
     retries: true,
     // SNS stops retrying within an hour (sns-message-delivery-retries.md). Events are still kept
-    // for 30 days, as in Latchkey 0.2.0.
+    // for 30 days, like those of most senders.
     days: 30,
 };
 

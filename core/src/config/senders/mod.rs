@@ -49,8 +49,7 @@ pub struct Sender {
     /// The request parts that identify an event, with one list for each payload format. The first list becomes
     /// `key.parts`, and the others `key.fallback`.
     pub forms: &'static [&'static [&'static str]],
-    /// The header or body field from which Latchkey 0.2.0 read the event id, if it supported this webhook
-    /// sender. Keys stored by 0.2.0 consist of that id alone.
+    /// The header or body field with the event id, if old keys of this sender consist of that id alone.
     pub first_id: Option<&'static str>,
     /// Describes the POST requests that the webhook sender documents without an event id. They pass unguarded.
     pub without_id: Option<&'static str>,

@@ -212,11 +212,9 @@ fn retry_budgets_apply_by_default_and_a_rule_can_change_or_disable_them() {
 }
 
 #[test]
-fn a_lease_of_four_seconds_is_raised_to_five() {
-    for (written_ms, used_ms) in [(4_000, 5_000), (4_999, 5_000), (5_001, 5_001)] {
-        assert_eq!(rule("lease_ms", json!(written_ms)).terms.lease_us, used_ms * 1_000);
-    }
-    assert!(changed("/rules/0/lease_ms", json!(3_999)).is_err());
+fn a_lease_below_five_seconds_is_an_error() {
+    assert_eq!(rule("lease_ms", json!(5_000)).terms.lease_us, 5_000_000);
+    assert!(changed("/rules/0/lease_ms", json!(4_999)).is_err());
 }
 
 #[test]

@@ -128,8 +128,8 @@ fn secrets(list: &Field<'_>, raw: Vec<raw::Secret>) -> Vec<SecretRef> {
 fn state(field: &Field<'_>, raw: raw::State) -> StateEndpoint {
     let raw::State { cluster, mut token_env, mut token_optional, timeout_ms, stream } = raw;
 
-    // For backward compatibility, if the configuration sets `cluster`, the filter sends a bearer
-    // token to the Latchkey server only if `token_env` is set too.
+    // If the configuration sets `cluster`, the filter sends a bearer token to the Latchkey server
+    // only if `token_env` is set too.
     if cluster.is_none() && token_env.is_none() {
         raw::State { token_env, token_optional, .. } = raw::State::default();
     }

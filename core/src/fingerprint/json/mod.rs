@@ -74,7 +74,7 @@ pub(crate) fn steps_in(name: &[u8], path: &[impl AsRef<str>]) -> Option<usize> {
 }
 
 /// Whether `body` may have a member whose dotted name spans several segments of `path`.
-pub(super) fn may_have_dotted_name(body: &[u8], path: &str) -> bool {
+pub(crate) fn may_have_dotted_name(body: &[u8], path: &str) -> bool {
     // Search only for the letters and digits next to each dot, because JSON can escape other
     // characters, such as `/`.
     let is_other = |letter: char| !letter.is_ascii_alphanumeric();
@@ -86,7 +86,7 @@ pub(super) fn may_have_dotted_name(body: &[u8], path: &str) -> bool {
 }
 
 /// `application/json`, or a type that ends in `+json` (RFC 6839 §3.1).
-pub(super) fn is_json(content_type: &[u8]) -> bool {
+pub(crate) fn is_json(content_type: &[u8]) -> bool {
     let media_type = media_type(content_type);
     media_type == b"application/json" || media_type.ends_with(b"+json")
 }
@@ -97,8 +97,8 @@ pub(super) fn media_type(content_type: &[u8]) -> Vec<u8> {
     media_type.trim_ascii().to_ascii_lowercase()
 }
 
-/// The digest of a JSON body as the first release computed it.
-pub(super) fn tree_digest(body: &[u8]) -> Option<[u8; 32]> {
+/// The digest of a JSON body in the first format of fingerprints, which old keys have.
+pub(crate) fn tree_digest(body: &[u8]) -> Option<[u8; 32]> {
     Some(Reader::read(body)?.tree_digest())
 }
 

@@ -25,7 +25,7 @@ pub(crate) enum Field {
 
 impl Field {
     /// Merges another value found at the same path. Two values make the field ambiguous.
-    pub(super) fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         if other != Self::Missing {
             *self = if *self == Self::Missing { other } else { TWICE };
         }

@@ -34,10 +34,10 @@ pub(super) const ITEMS_MAX: usize = 10_000;
 
 /// The values that a document has at the requested paths. For invalid JSON, the values before the
 /// syntax error.
-pub(super) struct Parsed {
+pub(crate) struct Parsed {
     /// Values found through nested JSON members, one for each path segment: `a.b` in
     /// `{"a": {"b": 1}}`.
-    pub(super) nested: Vec<Field>,
+    pub(crate) nested: Vec<Field>,
     /// Values found through a member whose dotted name spans several segments:
     /// `_meta.com.example/key`.
     dotted: Vec<Field>,
@@ -45,7 +45,7 @@ pub(super) struct Parsed {
     /// Such values are ignored when an idempotency key is read. Only a rule's conditions use them
     /// (`conditions.rs`).
     pub(super) dotted_objects: Vec<(usize, Field)>,
-    pub(super) is_valid: bool,
+    pub(crate) is_valid: bool,
 }
 
 /// One value for each requested path.
@@ -74,7 +74,7 @@ impl Parsed {
 }
 
 /// Looks up all `paths` in strict JSON.
-pub(super) fn read(json: &[u8], paths: &[&[String]]) -> Parsed {
+pub(crate) fn read(json: &[u8], paths: &[&[String]]) -> Parsed {
     let missing = vec![Field::Missing; paths.len()];
     let mut parsed = Parsed {
         nested: missing.clone(),

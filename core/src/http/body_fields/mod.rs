@@ -13,7 +13,7 @@ mod conditions;
 mod decode;
 mod field;
 mod form;
-mod json;
+pub(crate) mod json;
 mod lenient;
 
 use std::borrow::Cow;
@@ -23,7 +23,6 @@ pub(crate) use field::Field;
 pub(crate) use form::pairs;
 
 use crate::fingerprint::multipart::HeaderValue;
-use crate::http::syntax::is_media_type;
 use crate::key::FieldError;
 
 pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
@@ -48,7 +47,7 @@ pub(crate) struct Fields<'a> {
     pub(crate) reading: Reading,
     /// The body without its compression.
     pub(crate) content: Cow<'a, [u8]>,
-    /// Whether the simpler parser of 0.3.0 ([`Body::read_plain`]) is known to return the same
+    /// Whether [`Body::read_plain`], by which old keys are found, is known to return the same
     /// values.
     pub(crate) is_plain: bool,
 }
@@ -80,30 +79,6 @@ impl<'a> Body<'a> {
             Body { bytes: &content, ..self }.read_uncompressed(paths);
         let is_plain = is_plain && matches!(content, Cow::Borrowed(_));
         Fields { values, reading, content, is_plain }
-    }
-
-    /// Reads the fields as 0.3.0 did: only JSON and flat forms in UTF-8. Needed to find the keys
-    /// that 0.3.0 stored.
-    pub(crate) fn read_plain(self, paths: &[&[String]]) -> Fields<'a> {
-        let mut fields = self.without_fields(paths, Reading::Complete);
-
-        if is_media_type(self.content_type, FORM) {
-            let wanted_names: Vec<_> = paths.iter().map(|path| path.join(".")).collect();
-            for (name, value) in form_urlencoded::parse(self.bytes) {
-                for (wanted_name, field) in wanted_names.iter().zip(&mut fields.values) {
-                    if *wanted_name == name {
-                        field.add(Field::Text(value.clone().into_owned()));
-                    }
-                }
-            }
-            if is_form(self.bytes, &fields.values) {
-                return fields;
-            }
-        }
-
-        let json::Parsed { nested: values, is_valid, .. } = json::read(self.bytes, paths);
-        let reading = if is_valid { Reading::Complete } else { Reading::OtherFormat };
-        Fields { values, reading, ..fields }
     }
 
     /// Tries the body as multipart, as a declared form, as strict JSON, and then as anything else.
@@ -138,7 +113,7 @@ impl<'a> Body<'a> {
         let is_valid = parsed.is_valid;
         let json::Merged { values, are_all_nested } = parsed.merge();
         if is_valid || text.trim_ascii().is_empty() {
-            // 0.3.0 knew no names with dots, and decoded no charsets.
+            // `read_plain` knows no names with dots, and decodes no charsets.
             let is_plain = are_all_nested && !is_declared_form && text == self.bytes;
             return Fields { is_plain, ..self.with_fields(values, Reading::Complete) };
         }
@@ -211,7 +186,7 @@ impl<'a> Body<'a> {
         }
     }
 
-    fn without_fields(self, paths: &[&[String]], reading: Reading) -> Fields<'a> {
+    pub(crate) fn without_fields(self, paths: &[&[String]], reading: Reading) -> Fields<'a> {
         self.with_fields(vec![Field::Missing; paths.len()], reading)
     }
 
@@ -222,7 +197,7 @@ impl<'a> Body<'a> {
 
 /// Whether a body that is declared as a form really is one. `curl -d` sends JSON with that content
 /// type.
-fn is_form(body: &[u8], fields_as_form: &[Field]) -> bool {
+pub(crate) fn is_form(body: &[u8], fields_as_form: &[Field]) -> bool {
     !body.trim_ascii_start().starts_with(b"{") || has_any(fields_as_form)
 }
 

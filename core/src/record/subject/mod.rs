@@ -42,7 +42,7 @@ pub struct Subject {
     /// [`super::Record::sent_keys`].
     pub key_header: Option<Box<str>>,
     /// Whether the fingerprint covers a credential, so that a retry with a renewed one counts as
-    /// another request. False if an older filter or server has stored the key.
+    /// another request. False in old records.
     pub compares_credential: bool,
 
     // Labels.

@@ -13,6 +13,7 @@ mod values;
 mod when;
 
 pub use order::{Order, OrderError};
+pub(super) use spelling::ESCAPED;
 pub use spelling::Spelling;
 pub use when::{Arrived, BEGINNING_BYTES, SMALL_BYTES, Selection};
 
@@ -47,19 +48,18 @@ pub struct Found {
     /// The parts of a composite key before its last one, as text for operators.
     pub other_parts: String,
     /// The digest of the parts of a composite key before its last one.
-    within: Option<[u8; 32]>,
-    /// Whether 0.2.0 stored this webhook event under only the last part of its composite key.
-    had_one_part: bool,
-    /// The key as 0.3.0 read it, if that differs. 0.3.0 could parse fewer bodies, and then used the
-    /// rule's `key.fallback`.
-    former: Option<Box<Self>>,
+    pub(super) within: Option<[u8; 32]>,
+    /// Whether an old key of this webhook event has only the last part of the composite key.
+    pub(super) had_one_part: bool,
+    /// The key that an old record may have instead, because its body was read differently.
+    pub(super) former: Option<Box<Self>>,
     /// Whether this is a session whose credential is no secret, so that many guests may send it.
-    is_of_guests: bool,
+    pub(super) is_of_guests: bool,
 }
 
 impl Found {
     /// A key that has no other parts.
-    const fn alone(key: Key) -> Self {
+    pub(super) const fn alone(key: Key) -> Self {
         Self {
             key,
             other_parts: String::new(),
@@ -78,25 +78,6 @@ impl Found {
             Some(within) => Some(framed_digest([scope.unwrap_or_default().as_bytes(), within])),
             None => scope.map(|scope| Sha256::digest(scope).into()),
         }
-    }
-
-    /// The keys that earlier releases read from this request, where they differ from the current
-    /// key.
-    #[must_use]
-    pub fn former_names(&self) -> Vec<Self> {
-        let as_of_0_3 = self.former.as_deref().cloned();
-        let as_of_0_2 = self.with_one_part();
-        as_of_0_3.into_iter().chain(as_of_0_2).collect()
-    }
-
-    /// The key as 0.2.0 stored it, if that was by the last part alone.
-    fn with_one_part(&self) -> Option<Self> {
-        self.had_one_part.then(|| Self::alone(self.key.clone()))
-    }
-
-    /// Whether both keys have the same name in the store.
-    fn has_name_of(&self, other: &Self) -> bool {
-        self.key == other.key && self.within == other.within
     }
 }
 
@@ -211,8 +192,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         })
     }
 
-    /// The key that `find` builds from the body fields at `paths`. If the parser of 0.3.0 finds a
-    /// different key, that key is kept too, so that its record is still found.
+    /// The key that `find` builds from the body fields at `paths`.
     fn key_in(
         &self,
         paths: &[&[String]],
@@ -221,19 +201,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         self.with_body(|body| {
             let fields = body.read(paths);
             let found = find(&fields);
-            // For a plain body, the parser of 0.3.0 would find the same values.
             if fields.is_plain {
                 return found;
             }
-
-            let Ok(Some(former)) = find(&body.read_plain(paths)) else { return found };
-            match found {
-                Ok(Some(found)) if !found.has_name_of(&former) => {
-                    Ok(Some(Found { former: Some(Box::new(former)), ..found }))
-                }
-                // Both parsers agree, or only the old one finds a key. A request that 0.3.0
-                // accepted then keeps its key.
-                Ok(_) | Err(_) => Ok(Some(former)),
+            match find(&body.read_plain(paths)) {
+                Ok(Some(former)) => Ok(Some(Found::with_former(found, former))),
+                Ok(None) | Err(_) => found,
             }
         })
     }
@@ -336,7 +309,6 @@ fn key_from_values(
     };
 
     let within = digest_of_parts(hashed_values);
-    // `first_id` is the part by which 0.2.0 identified this sender's events.
     let had_one_part = within.is_some() && form.last() == rule.first_id.as_ref();
     Ok(Some(Found { key, other_parts, within, had_one_part, former: None, is_of_guests: false }))
 }

@@ -117,7 +117,8 @@ fn only_cloud_events_that_version_0_2_0_could_read_are_also_looked_up_by_their_i
             .key(rule)
             .unwrap()
             .unwrap()
-            .with_one_part()
+            .former_names()
+            .pop()
     };
     let (events, binary) =
         (rule(json!({ "source": "cloud-events" })), [("ce-source", "/a"), ("ce-id", "1")]);

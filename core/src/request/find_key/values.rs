@@ -88,7 +88,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     }
 
     /// The value of each header line with this `name`.
-    pub(super) fn lines<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
+    pub(in crate::request) fn lines<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         self.headers
             .iter()
             .filter(move |(header, _)| header.as_ref() == name.as_bytes())

@@ -36,7 +36,7 @@ pub struct Delivery {
     /// What identifies the webhook request, under each secret: the keyed digest of its body, and
     /// then that of its query and credentials.
     notes: Vec<String>,
-    /// The unkeyed digests that 0.5.0 stored to identify the webhook request. Never store them:
+    /// The unkeyed digests, which an old record has as its note. Never store them:
     /// without a secret, they confirm a guessed password.
     unkeyed_note: String,
     /// Whether the rule, now or in a previous version, compares webhook events only by id, and
@@ -61,13 +61,6 @@ impl Delivery {
 
     fn all_notes(&self) -> impl Iterator<Item = &[u8]> {
         self.notes.iter().chain([&self.unkeyed_note]).map(String::as_bytes)
-    }
-
-    /// A value for `x-latchkey-made-for` that matches no request, so that a filter of 0.5.0 replays
-    /// only a confirmation. Needed if the rule compares bodies: without the header, that filter
-    /// replays the whole response to any sender of the same body.
-    pub(super) fn header_for_0_5(&self) -> Option<&[u8]> {
-        (!self.is_named_by_id).then_some(b"-")
     }
 
     /// The unkeyed digest of the body.

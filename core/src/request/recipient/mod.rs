@@ -6,7 +6,7 @@
 //! * A JSON-RPC retry with a new `id`, which its response must have too (`json_rpc`).
 //!
 //! So a stored response has a *note*, `made_for`, that identifies the request that it has answered.
-//! A response has none if an older version has stored it, or if it came from an operator or from
+//! An old record's response may have none, and neither has a response from an operator or from
 //! the service's answer to a question.
 
 mod event;
@@ -16,8 +16,7 @@ use crate::config::Rule;
 use crate::fingerprint::{BodyMode, Parts, Recipe, Secret};
 use crate::record::{Response, Terms};
 
-/// The stored header in which filters of 0.5.0 look for the note. It must hold no secret, because
-/// filters of 0.4.0 do not know it, and replay it to clients.
+/// The stored header in which an old record has its note. It must never reach a client.
 pub const MADE_FOR_HEADER: &str = "x-latchkey-made-for";
 
 /// A request whose replay may have to be rewritten or redacted.
@@ -77,19 +76,7 @@ impl Recipient {
     /// Stores this request's webhook digests or JSON-RPC ids in `response`, to record which request
     /// it answers.
     pub fn leave_note(&self, response: &mut Response) {
-        let header = match self {
-            Self::Stranger(delivery) => {
-                response.made_for = Some(delivery.note().to_vec());
-                delivery.header_for_0_5()
-            }
-            // Store the JSON-RPC ids in a header: they are no secret, and without them a filter of
-            // 0.5.0 refuses the retry of a batch.
-            Self::JsonRpc(calls) => Some(calls.note()),
-        };
-
-        if let Some(value) = header {
-            response.headers.push((MADE_FOR_HEADER.to_owned(), value.to_vec()));
-        }
+        response.made_for = Some(self.note().to_vec());
     }
 
     /// Adapts a stored response for its replay to this request. `made_for` identifies the original

@@ -61,10 +61,8 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         changed_at: env.now,
         history: History::default(),
         state: in_progress(&claim.terms, env),
-        // While its trail shows no effect, the key may pass to a different request. Older filters
-        // report some unknown outcomes as without effect, so their keys get no trail, and stay with
-        // their first request.
-        trail: (!claim.is_of_older_filter()).then(Trail::default),
+        // While its trail shows no effect, the key may pass to a different request.
+        trail: Some(Trail::default()),
         attempts: Attempts::default(),
         kept_until: StoreTime(0),
         closed: 0,
@@ -146,7 +144,7 @@ fn grant_next(mut record: Record, claim: &Claim, last: LastAttempt, env: &Env) -
     }
     // The service may know the key by now, so no different request may take it later. A binding
     // that only follows from the key's history is written down too, since that history is bounded.
-    if last.may_have_succeeded || record.is_bound_to_request() || claim.is_of_older_filter() {
+    if last.may_have_succeeded || record.is_bound_to_request() {
         record.bind_to_request();
     }
     record.note_unreported_attempt(env);

@@ -67,8 +67,7 @@ fn wait_behind_forgery(record: Record, env: &Env) -> Step {
 /// request only if they were made in the same way.
 fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
     let stored = &record.candidate;
-    // The stored fingerprint has the format of Latchkey's first release. Ask for one in that
-    // format.
+    // The stored fingerprint has the first format. Ask for one in that format.
     if claim.candidates.iter().any(|candidate| candidate.has_replaced(stored)) {
         return Reply::ClaimAgain(Detour::FirstFraming);
     }
@@ -83,8 +82,8 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
         return Reply::NotClaimed(Verdict::RuleChanged);
     };
 
-    // Older filters send no checksum of their fingerprint settings (`recipe`), and cannot change
-    // and resend a claim.
+    // A fingerprint in the first format has no checksum of its settings (`recipe`), and the filter
+    // cannot hash it again for another host.
     let can_claim_again = comparable.recipe != 0;
     if can_claim_again && record.subject.host != claim.subject.host {
         // The fingerprints may differ only in how the requests spell their host.

@@ -117,7 +117,7 @@ impl ObservedRun {
 }
 
 /// Returns `record` with the observe-mode request `run` added as an attempt.
-pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Option<Record> {
+pub(crate) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Option<Record> {
     let record = record.filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
 
     // An attempt's fencing token is the time of its claim, but must exceed the tokens of all
@@ -285,7 +285,7 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
 /// Copies the result of `tried` into its `attempts`, because `run` may replace that result or
 /// follow its redirect. Also passes the key on to `run`, where enforce mode would.
 fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -> Record {
-    super::deprecated::fingerprints::complete_record(&mut tried, &run.claim);
+    tried.complete_old_fingerprint(&run.claim);
     let State::Completed { outcome, by } = &tried.state else { return tried };
     if *by != CompletedBy::Operator && tried.attempts.iter().next().is_none() {
         tried.attempts.put(Attempt {

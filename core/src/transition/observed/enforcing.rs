@@ -5,7 +5,6 @@
 //! A *transition* applies one operation, such as a claim, to a record. An order's record has one
 //! *try* for each key that has tried to pay it.
 
-use super::deprecated::fingerprints::complete_record;
 use crate::operation::{Claim, Event, FilterEvent, Reply, Verdict};
 use crate::record::attempts::Fate;
 use crate::record::journal::Journal;
@@ -82,9 +81,9 @@ pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
     })
 }
 
-/// Fills in from `claim` what an older version did not store, and counts the observed attempt.
+/// Fills in from `claim` what an old record lacks, and counts the observed attempt.
 fn prepare(observed: &mut Record, claim: &Claim) {
-    complete_record(observed, claim);
+    observed.complete_old_fingerprint(claim);
     // Count the observe-mode attempt only now that the rule enforces. With `attempts_max` 1, the
     // key would otherwise have run out of attempts in observe mode.
     if observed.is_only_observed() && observed.may_have_succeeded() {

@@ -12,8 +12,7 @@
 //!
 //! A report that comes late changes both, just as if it had come in time.
 
-mod attempt;
-pub mod deprecated;
+pub(crate) mod attempt;
 mod enforcing;
 mod forecast;
 mod session;
@@ -39,7 +38,7 @@ pub struct News {
 
 /// Adds the observe-mode request `run` to `record`. Returns the forecasts that are new or have
 /// changed. A repeated report changes nothing.
-pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec<News> {
+pub fn note(record: &mut Option<Record>, run: ObservedRun, env: &Env) -> Vec<News> {
     if let Some(stored) = record
         && let Some(journal) = &stored.journal
         && journal.runs.iter().any(|known| known.claim.execution == run.claim.execution)
@@ -49,7 +48,6 @@ pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec
 
     let stored_fence = record.as_ref().map_or(Fence(0), |stored| stored.fence);
     let stored_revision = record.as_ref().map_or(0, |stored| stored.revision);
-    deprecated::fingerprints::complete_fingerprint(&mut run, record.as_ref());
 
     // Replay the journal without and with the new request, to see which forecasts change.
     let mut journal = journal_for(record.take(), &run.claim, env);

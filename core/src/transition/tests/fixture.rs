@@ -140,7 +140,6 @@ pub(super) fn ticket(number: u8, claimed: &Claimed) -> Ticket {
         terms: claimed.terms,
         subject: subject(),
         gateway: format!("gateway-{number}"),
-        is_late: false,
     }
 }
 

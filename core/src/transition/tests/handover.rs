@@ -58,7 +58,6 @@ fn a_claim_may_omit_the_digests_for_matching_redirects_until_its_key_gets_a_redi
     let asked = Reply::ClaimAgain(Detour::Deliveries);
     let mut store = Store::new();
     // A 400 frees the key for another request, although the claim omits its redirect digests.
-    // With an older filter's claim, the key would stay bound.
     reject(&mut store, omitting(1, 3), 400);
     let first = run(&mut store, omitting(2, 1));
     redirect(&mut store, &first, 2);
@@ -78,9 +77,8 @@ fn a_delayed_or_waiting_claim_does_not_take_a_key_back_from_a_different_request(
 
 #[test]
 fn a_key_that_may_have_had_an_effect_rejects_other_requests_despite_releases_and_retries() {
-    let doubts: [fn(&mut Store); 6] = [
+    let doubts: [fn(&mut Store); 5] = [
         |store| reject(store, of(1, 1), 503),
-        |store| reject(store, claim(1, REEXECUTE), 400),
         |store| drop(run(store, of(1, 1))),
         |store| {
             reject(store, of(1, 1), 400);
@@ -197,7 +195,6 @@ fn a_reported_419_lets_a_retry_run_but_not_a_different_request() {
     let message = encode_operation(operation.clone()).unwrap();
     assert_eq!(decode_operation(message.clone()), Ok(operation));
 
-    assert!(message.kind.is_none(), "a server before 0.6.0 must refuse it");
     assert_eq!(store.apply(&decode_operation(message).unwrap().event), Reply::Reported);
     assert_eq!(store.claim(of(2, 2)), MISMATCH);
     assert_eq!(run(&mut store, of(3, 1)).attempt, 2);

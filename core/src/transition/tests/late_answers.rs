@@ -26,10 +26,7 @@ fn timed_out(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
 fn late_outcome(store: &mut Store, ticket: &Ticket, status: u16) -> Reply {
     let outcome =
         Sealed { status, kind: FinalKind::of(status, None), ..outcome(ticket.execution.0[0]) };
-    store.filter(FilterEvent::Complete {
-        ticket: Ticket { is_late: true, ..ticket.clone() },
-        outcome,
-    })
+    store.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome })
 }
 
 fn late_failure(store: &mut Store, ticket: &Ticket, kind: FailKind, status: Option<u16>) -> Reply {
@@ -173,29 +170,11 @@ fn a_late_answer_does_not_replace_what_an_operator_has_resolved() {
 }
 
 #[test]
-fn a_streamed_response_replaces_only_the_placeholder_that_its_own_execution_stored() {
+fn an_executions_second_report_never_replaces_its_stored_response() {
     let (mut store, ticket) = live(HOLD);
-    let (tombstone, whole) = (outcome(1), Sealed { text: vec![1; 8], ..outcome(1) });
-    let late = Ticket { is_late: true, ..ticket.clone() };
-    let other = Ticket { execution: execution(3), ..late.clone() };
-    let reports = [
-        (&ticket, &tombstone, &tombstone),
-        (&other, &whole, &tombstone),
-        (
-            &late,
-            &Sealed { status: 200, kind: FinalKind::of(200, None), ..whole.clone() },
-            &tombstone,
-        ),
-        (&late, &whole, &whole),
-        (&ticket, &tombstone, &whole),
-        (&late, &tombstone, &whole),
-    ];
-    for (ticket, reported, kept) in reports {
-        store.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome: reported.clone() });
-        assert_eq!(
-            store.claim(claim(2, HOLD)),
-            Reply::NotClaimed(Verdict::Completed(kept.clone()))
-        );
+    for reported in [outcome(1), Sealed { text: vec![1; 8], ..outcome(1) }] {
+        store.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome: reported });
+        assert_eq!(store.claim(claim(2, HOLD)), Reply::NotClaimed(Verdict::Completed(outcome(1))));
     }
 }
 

@@ -7,7 +7,7 @@ mod handover;
 mod hints;
 mod labels;
 mod late_answers;
-mod older_servers;
+mod old_records;
 mod orders;
 mod properties;
 mod questions;

@@ -18,8 +18,7 @@ use crate::retention::strangers::Leftover;
 use crate::time::StoreTime;
 use crate::transition::apply_to_placeholder;
 use crate::wire::{
-    Message, OperationResult, decode_record, decode_result, encode_record, encode_reply, record_v1,
-    state_v1,
+    OperationResult, decode_record, decode_result, encode_record, encode_reply, state_v1,
 };
 
 const LISTENS: u64 = 300 * SECOND;
@@ -144,22 +143,20 @@ fn the_services_report_of_no_effect_does_not_free_the_key_for_a_different_reques
 
 #[test]
 fn an_attempts_409_is_not_the_keys_result_once_the_service_has_said_that_it_had_no_effect() {
-    for is_late in [false, true] {
-        let (mut store, first) = lost(ASK);
-        let rejection = FilterEvent::Complete {
-            ticket: Ticket { is_late, ..first },
-            outcome: Sealed { status: 409, kind: FinalKind::of(409, None), ..outcome(1) },
-        };
-        store.close();
-        store.filter(rejection.clone());
-        assert_eq!(store.state(), "retryable");
+    let (mut store, first) = lost(ASK);
+    let rejection = FilterEvent::Complete {
+        ticket: first,
+        outcome: Sealed { status: 409, kind: FinalKind::of(409, None), ..outcome(1) },
+    };
+    store.close();
+    store.filter(rejection.clone());
+    assert_eq!(store.state(), "retryable");
 
-        // Attempt 2 may have paid, so its client must not hear "failed".
-        let second = store.claimed(2, ASK);
-        store.fail(&second, FailKind::Ambiguous);
-        store.filter(rejection);
-        assert_eq!((store.state(), store.counts.suspected_duplicates), ("held", 0));
-    }
+    // Attempt 2 may have paid, so its client must not hear "failed".
+    let second = store.claimed(2, ASK);
+    store.fail(&second, FailKind::Ambiguous);
+    store.filter(rejection);
+    assert_eq!((store.state(), store.counts.suspected_duplicates), ("held", 0));
 }
 
 #[test]
@@ -393,24 +390,14 @@ fn an_orders_other_keys_raise_warnings_if_the_service_reports_no_effect_but_not_
     assert_eq!(against(Decision::Resolve(FinalKind::Succeeded)), []);
 }
 
-// --- wire compatibility with older versions ---
-
 #[test]
-fn an_older_server_reads_the_ask_policy_as_hold_and_drops_the_services_reports_of_no_effect() {
+fn a_stored_record_keeps_its_policy_and_the_services_reports_of_no_effect() {
     let record = closed().0.the_record().clone();
-    let bytes = encode_record(record.clone());
-    assert_eq!(decode_record(&bytes), Ok(record));
-
-    let mut older = record_v1::Record::decode(&bytes[1..]).unwrap();
-    older.closed = 0;
-    older.terms.as_mut().unwrap().asks = false;
-    let rewritten = decode_record(&[vec![bytes[0]], older.encode_to_vec()].concat()).unwrap();
-    assert_eq!(rewritten.terms.on_ambiguous, HOLD);
-    assert!(rewritten.is_undecided());
+    assert_eq!(decode_record(&encode_record(record.clone())), Ok(record));
 }
 
 #[test]
-fn an_older_filter_sees_a_key_as_held_for_an_operator_while_the_service_is_asked_about_it() {
+fn a_key_that_the_service_is_asked_about_travels_as_held_and_asking() {
     let reply = Reply::NotClaimed(Verdict::Asking { last_status: Some(503), has_open_call: false });
     let message = encode_reply(reply.clone());
     assert_eq!(decode_result(message.clone()), Ok(OperationResult::Reply(reply)));

@@ -4,7 +4,7 @@ use super::fixture::*;
 use crate::operation::{
     Claim, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Verdict,
 };
-use crate::record::{OnAmbiguous, State};
+use crate::record::State;
 use crate::retention::Waiting;
 use crate::time::StoreTime;
 
@@ -85,33 +85,17 @@ fn retention_us(store: &Store) -> u64 {
     store.the_record().expires_at().since(store.the_record().changed_at)
 }
 
-/// When the record expires on a server of version 0.3.0, which does not know `kept_until`.
-fn expiry_on_older_server(store: &Store) -> StoreTime {
-    let record = store.the_record();
-    match record.state {
-        State::InProgress { lease_until, .. } => match record.terms.on_ambiguous {
-            OnAmbiguous::Reexecute => lease_until.plus(record.terms.ttl_us),
-            OnAmbiguous::Ask | OnAmbiguous::Hold => lease_until.plus(record.terms.held_ttl_us),
-        },
-        State::Completed { .. } | State::Retryable { .. } => {
-            record.changed_at.plus(record.terms.ttl_us)
-        }
-        State::Held { .. } => record.changed_at.plus(record.terms.held_ttl_us),
-    }
-}
-
 fn keep(store: &mut Store, for_us: u64) -> OperatorReply {
     store.operator(store.seen(), OperatorEvent::Keep { for_us })
 }
 
 #[test]
-fn a_resolved_key_is_retained_as_long_as_one_held_for_an_operator_also_on_older_servers() {
+fn a_resolved_key_is_retained_as_long_as_one_held_for_an_operator() {
     let (mut released, _) = held();
     released.release(false);
     for mut store in [held().0, lost(REEXECUTE).0, out_of_attempts().0, released] {
         assert_eq!(store.resolve(false), OperatorReply::Resolved);
         assert_eq!(retention_us(&store), HELD_TTL);
-        assert_eq!(expiry_on_older_server(&store), store.the_record().expires_at());
     }
 }
 
@@ -124,7 +108,7 @@ fn a_stuck_key_keeps_its_longer_retention_when_the_upstreams_response_finally_ar
 }
 
 #[test]
-fn a_key_out_of_attempts_is_kept_as_long_as_one_held_for_an_operator_also_on_older_servers() {
+fn a_key_out_of_attempts_is_kept_as_long_as_one_held_for_an_operator() {
     let (mut by_stricter_rule, first) = live(REEXECUTE);
     by_stricter_rule.fail(&first, FailKind::Ambiguous);
     let mut stricter = claim(2, REEXECUTE);
@@ -132,7 +116,6 @@ fn a_key_out_of_attempts_is_kept_as_long_as_one_held_for_an_operator_also_on_old
     by_stricter_rule.claim(stricter);
     for mut store in [out_of_attempts().0, by_stricter_rule] {
         assert_eq!(retention_us(&store), HELD_TTL);
-        assert_eq!(expiry_on_older_server(&store), store.the_record().expires_at());
         store.pass(2 * TTL);
         assert!(matches!(
             store.claim(claim(3, REEXECUTE)),
@@ -157,7 +140,7 @@ fn the_last_allowed_attempt_extends_its_keys_retention_if_its_lease_expires_not_
 }
 
 #[test]
-fn retention_extended_by_an_operator_survives_every_later_change_also_on_older_servers() {
+fn retention_extended_by_an_operator_survives_every_later_change() {
     let changes: [fn(&mut Store); 4] = [
         |_| {},
         |store| assert_eq!(store.resolve(false), OperatorReply::Resolved),
@@ -176,7 +159,6 @@ fn retention_extended_by_an_operator_survives_every_later_change_also_on_older_s
             assert_eq!(store.seen(), seen, "a proposal stays valid");
             change(&mut store);
             assert!(store.the_record().expires_at() >= until);
-            assert!(expiry_on_older_server(&store) >= until);
         }
     }
 }

@@ -24,13 +24,15 @@ fn other_request(number: u8) -> Claim {
 // --- the fingerprint is compared before anything else ---
 
 #[test]
-fn another_request_under_the_key_is_a_mismatch_in_every_state_and_changes_nothing() {
+fn another_request_is_a_mismatch_and_changes_nothing_once_the_key_may_have_had_an_effect() {
+    let (mut failed, ticket) = live(REEXECUTE);
+    failed.fail(&ticket, FailKind::Ambiguous);
     let stores = [
         live(REEXECUTE),
         lost(REEXECUTE),
         lost(HOLD),
         completed(),
-        retryable(REEXECUTE),
+        (failed, ticket),
         held(),
         held_by_lost_lease(),
     ];

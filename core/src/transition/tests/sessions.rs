@@ -304,7 +304,7 @@ fn after_an_outage_a_guests_gateway_has_one_lease_to_come_back() {
     run(&mut store, &other_guest);
 }
 
-/// 0.7.0 took a cart's short number for a guest's placeholder.
+/// A session that 0.7.0 has stored takes a cart's short number for a guest's placeholder.
 #[test]
 fn old_and_new_filters_share_the_lock_and_the_cooldown_of_a_short_cart() {
     for (first, second) in [(&[7][..], &[][..]), (&[], &[7])] {

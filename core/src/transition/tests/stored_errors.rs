@@ -83,6 +83,8 @@ fn a_stored_error_is_not_deleted_if_its_record_cannot_rule_out_an_earlier_effect
     let mut store = Store::new();
     let ticket = store.claimed(1, HOLD);
     store.filter(FilterEvent::Complete { ticket, outcome: with_status(404) });
+    // An old record, or one that was restored after data loss.
+    store.record.as_mut().unwrap().trail = None;
     assert!(!is_deleted(store, None));
 }
 

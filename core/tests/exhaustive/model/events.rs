@@ -118,7 +118,6 @@ impl Config {
             terms: self.terms(execution.hold),
             subject: subject(),
             gateway: String::new(),
-            is_late: execution.is_late,
         }
     }
 

@@ -10,9 +10,8 @@
 //! that is late has only a few of them under way: more would lengthen each turn of its
 //! event loop, and so delay all calls.
 //!
-//! A session's request (`one_at_a_time`) never waits in the queue. Servers up to 0.8.0 recognise
-//! a double click only if its claim comes while the first request runs, and no server keeps that
-//! request's response for long. So a wait could pay twice.
+//! A session's request (`one_at_a_time`) never waits in the queue. A server keeps the first
+//! response of a double click only for a short time, so a wait could pay twice.
 
 pub(super) mod delay;
 pub(super) mod outage;

@@ -73,8 +73,6 @@ impl Engine {
         // The worker's own delay can explain a timeout, which then says nothing about the server.
         let is_delayed = error.failure == CallFailure::Unknown
             && self.delay.was_slow_since(batch.lost_before_us);
-        // Keep this wording: the alerts of released versions tell operators to search the log for
-        // it.
         let hint = if is_delayed { ". This worker itself was late" } else { "" };
         self.warn(now_us, &format!("a call to the state failed: {}{hint}", error.message), out);
 
@@ -215,12 +213,11 @@ pub(in crate::engine) fn read_call_result(result: CallResult) -> Result<RawReply
 /// The server's reply in the `body` of a response with status 200.
 fn decode_reply(body: &[u8]) -> Result<RawReply, CallError> {
     match read_reply(body) {
-        // Only our server sends `now_us`, and each one since 0.6.0 sets `asks_for_deliveries`. An
-        // older server's reply is dropped, so no request goes upstream even if it has granted a
-        // claim.
+        // Only our server sends `now_us`. One that does not ask for deliveries also misreads other
+        // operations, so no request goes upstream even if it has granted a claim.
         Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => Err(CallError::new(
             CallFailure::NotApplied,
-            "the server is too old for this filter. Upgrade all servers to 0.6.0 or later",
+            "the server is too old for this filter. Upgrade all servers first",
         )),
         Ok(reply) => Ok(reply),
         Err(cause) => {

@@ -52,7 +52,7 @@ impl Execution {
     }
 
     /// Whether the `granted` fingerprint and upstream key belong to this request. The checksum of
-    /// the fingerprint's settings is not compared, because older servers do not store it. Under
+    /// the fingerprint's settings is not compared, because old records lack it. Under
     /// `once_per`, the upstream key is not compared either, because the order's record determines
     /// that key.
     pub(super) fn has_candidate(&self, granted: &Candidate) -> bool {

@@ -17,7 +17,7 @@ mod claim;
 use latchkey_core::config::Rule;
 use latchkey_core::operation::{Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::wire::{OperationResult, is_refusal_of_form};
+use latchkey_core::wire::OperationResult;
 
 use super::client::{IN_PROGRESS, Stored, state_unavailable};
 use super::execution::{Execution, Need, OperationState, Stage};
@@ -51,13 +51,6 @@ impl Engine {
                 return self.enqueue(id, Some(group), now_us);
             }
             OperationResult::Failed(why) => {
-                // The server could not decode the operation. With `cooldown_s`, that is the likely
-                // cause.
-                let why = if execution.claim.subject.has_cooldown() && is_refusal_of_form(&why) {
-                    "the server is too old for cooldown_s. Upgrade all servers"
-                } else {
-                    why.as_str()
-                };
                 self.warn(now_us, &format!("the state could not apply an operation: {why}"), out);
                 return self.retry_unanswered(id, now_us);
             }

@@ -20,7 +20,7 @@ fn a_claim_omits_the_digests_for_recognising_redirects_until_the_server_asks() {
 }
 
 #[test]
-fn a_server_before_0_6_0_is_named_in_the_log_and_nothing_runs_on_its_word() {
+fn a_server_that_is_too_old_is_named_in_the_log_and_nothing_runs_on_its_word() {
     let mut it = Fixture::greeted();
     it.submit("a");
     let first = it.call();

@@ -46,8 +46,6 @@ pub(super) struct Fixture {
     pub(super) counts: Vec<Metric>,
     pub(super) warnings: Vec<String>,
     pub(super) debug_lines: Vec<String>,
-    /// The metric that was reported for each duplicate that waited.
-    pub(super) waited: Vec<String>,
     /// The streams that have found their key running.
     pub(super) conflicts: Vec<u32>,
     /// Whether to simulate an older server, which cannot ask for the digests that identify a redirected request.
@@ -105,7 +103,6 @@ impl Fixture {
             counts: Vec::new(),
             warnings: Vec::new(),
             debug_lines: Vec::new(),
-            waited: Vec::new(),
             conflicts: Vec::new(),
             has_older_server: false,
             streams: 0,
@@ -157,7 +154,7 @@ impl Fixture {
                 Command::Count(metric) => self.counts.push(metric),
                 Command::NoteMeaning { .. } => {}
                 Command::NoteConflict { stream } => self.conflicts.push(stream),
-                Command::ReportWaited(waited) => self.waited.push(waited.metric),
+                Command::ReportWaited(_) => {}
                 Command::Warn(warning) => self.warnings.push(warning),
                 Command::Debug(line) => self.debug_lines.push(line),
             }

@@ -34,8 +34,8 @@ fn timed_out(it: &mut Fixture, key: &str) -> Running {
     running
 }
 
-fn is_late_completion(call: &StateCall) -> bool {
-    matches!(call.event(), FilterEvent::Complete { ticket, .. } if ticket.is_late)
+fn is_completion(call: &StateCall) -> bool {
+    matches!(call.event(), FilterEvent::Complete { .. })
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_success_after_the_timeout_is_stored_and_no_lease_is_renewed_meanwhile() {
     assert!(it.is_quiet());
     it.upstream(running.execution, answered(201, b"paid"));
     let completion = it.call();
-    assert!(is_late_completion(&completion));
+    assert!(is_completion(&completion));
     assert_eq!(completion.outcome().status(), 201);
     it.reply(&completion, vec![reported()]);
     assert_eq!(it.response(running.stream).status, 504);
@@ -90,7 +90,7 @@ fn a_late_upstream_response_is_reported_only_after_the_server_acknowledges_the_t
     it.reply(&report, vec![reported()]);
     it.pass(50 * MS);
     let completion = it.call();
-    assert!(is_late_completion(&completion));
+    assert!(is_completion(&completion));
     it.reply(&completion, vec![reported()]);
     it.assert_idle();
 }
@@ -120,7 +120,7 @@ fn an_execution_that_lost_its_claim_still_reports_a_late_response() {
     let (running, report) = timing_out(&mut it, "k1");
     it.reply(&report, vec![fenced(Verdict::InProgress { age_us: 0, lease_left_us: 1 })]);
     it.upstream(running.execution, answered(201, b"paid"));
-    assert!(is_late_completion(&it.call()));
+    assert!(is_completion(&it.call()));
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn a_granted_retry_is_sent_next_to_an_execution_whose_call_has_ended() {
     assert_ne!(fixture.sent().0, first.execution);
 }
 
-/// An older server does not send `may_meet_open_call`, and a newer one can be wrong about a gateway that it has lost.
+/// A server's `may_meet_open_call` can be wrong about a gateway that it has lost.
 #[test]
 fn a_granted_retry_is_not_sent_while_this_worker_has_an_open_call_for_its_key() {
     for (key, sent, may_meet_open_call, is_sent) in [

@@ -30,7 +30,11 @@ impl Execution {
         let claim = Claim { previous: Vec::new(), omits_deliveries: false, ..self.claim.clone() };
         let event = Event::Filter { void_after: StoreTime(0), event: FilterEvent::Claim(claim) };
         if let Some(operation) = encode_operation(Operation { identity: self.identity, event }) {
-            let waited = Waited::new(operation.encode_to_vec(), wait_result(metric), status);
+            let waited = Waited {
+                claim: operation.encode_to_vec(),
+                status: status.into(),
+                result: wait_result(metric).into(),
+            };
             out.push(Command::ReportWaited(waited));
         }
     }

@@ -12,7 +12,6 @@
 mod backlog;
 mod calls;
 mod commands;
-mod deprecated;
 mod long_calls;
 mod reports;
 mod stalled;

@@ -9,10 +9,9 @@
 //! recently had requests can still reach it.
 
 use latchkey_core::time::SECOND_US;
-use latchkey_core::wire::state_v1::{Observations, ObservationsReply};
+use latchkey_core::wire::state_v1::Observations;
 use latchkey_core::wire::{Message as _, SIGN_OF_LIFE_EVERY_S, SIGNS_OF_LIFE_FOR_S};
 
-use super::deprecated::take_repeatable;
 use crate::engine::CallResult;
 use crate::filter::shared::Shared;
 
@@ -36,8 +35,6 @@ pub(super) struct Reports {
     /// The worker sends signs of life until this time, because silence would mean that its
     /// requests may be failing.
     signs_of_life_until_us: u64,
-    /// Whether the last reply came from a server up to 0.6.0, which would count observations twice.
-    is_server_old: bool,
 }
 
 impl Reports {
@@ -112,7 +109,7 @@ impl Reports {
 
         Observations {
             namespace: shared.config.namespace.clone(),
-            results: results.into_iter().collect(),
+            results,
             reports_results: true,
             id,
             node: shared.gateway.clone(),
@@ -125,21 +122,14 @@ impl Reports {
     /// draining or the server cannot read it. Then its reports are counted as lost.
     pub(super) fn call_ended(&mut self, shared: &Shared, result: &CallResult, is_draining: bool) {
         self.is_in_flight = false;
-        let Some(mut call) = self.unconfirmed.take() else { return };
-
-        if let CallResult::Ended { status: Some(200), body, .. } = result {
-            let reply = ObservationsReply::decode(&body[..]).unwrap_or_default();
-            self.is_server_old = !reply.counts_once;
+        let Some(call) = self.unconfirmed.take() else { return };
+        if matches!(result, CallResult::Ended { status: Some(200), .. }) {
             return;
         }
 
         // A call that no server can read must not block the next ones.
         let is_unreadable = matches!(result, CallResult::Ended { status: Some(400 | 413), .. });
         if is_draining || is_unreadable {
-            shared.observations.give_up(&shared.metrics, &call);
-        } else if self.is_server_old {
-            // An old server ignores the call's id. Keep only the parts that may be repeated anyway.
-            self.unconfirmed = Some(take_repeatable(&mut call));
             shared.observations.give_up(&shared.metrics, &call);
         } else {
             self.unconfirmed = Some(call);
@@ -152,7 +142,7 @@ fn add_to_ages(call: &mut Observations, elapsed_us: u64) {
     for report in call.observations.iter_mut().chain(&mut call.refusals) {
         report.ago_us = report.ago_us.saturating_add(elapsed_us);
     }
-    for report in &mut call.results {
+    if let Some(report) = &mut call.results {
         report.ago_us = report.ago_us.saturating_add(elapsed_us);
     }
 }

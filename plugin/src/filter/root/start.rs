@@ -17,7 +17,7 @@ use crate::engine::Engine;
 use crate::filter::host::{Host, IdMap};
 use crate::filter::shared::Shared;
 
-/// The filter's version, with the Git commit if the build provides it: `0.2.0+0123456789ab`.
+/// The filter's version, with the Git commit if the build provides it: `1.2.3+0123456789ab`.
 const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
     Some(version) => version,
     None => env!("CARGO_PKG_VERSION"),

@@ -32,7 +32,7 @@ impl Obstacle {
         }
 
         let reason = match self {
-            Self::NoRoute => "the server is too old for streams, or a proxy has no route for them",
+            Self::NoRoute => "a proxy has no route for streams",
             Self::Rejected => "Envoy, a proxy or a crowded server has rejected a stream",
             Self::Buffered => "a new stream got no answer, as behind a proxy that buffers",
             Self::Cut => "a stream was cut off, as by a proxy's time limit or a server's crash",

@@ -1,8 +1,6 @@
 //! Changes a claim as the server asks. If the server finds a key's record under a previous name, or
 //! with a fingerprint in another format, it cannot compare the two. It then replies with a
 //! *detour*, and the filter claims again.
-//!
-//! The *first format* of fingerprints is that of Latchkey's first release.
 
 use latchkey_core::config::plain_host;
 use latchkey_core::fingerprint::Secret;
@@ -11,9 +9,6 @@ use latchkey_core::operation::{Claim, Detour};
 
 use super::Digests;
 use crate::request::Send;
-
-/// Latchkey's first version stored no checksum of its recipe, so its records have 0 in that place.
-const FIRST_VERSION_RECIPE: u32 = 0;
 
 impl Digests {
     /// Changes `claim` as the server's reply asks, and computes its candidates again. Returns the
@@ -64,26 +59,6 @@ impl Digests {
         std::mem::swap(current_digests, previous_digests.get_mut(index)?);
         previous_subject.host.clone_from(&claim.subject.host);
         std::mem::swap(&mut claim.subject, previous_subject);
-        Some(())
-    }
-
-    /// Computes the digests again in the format of Latchkey's first version. `None` if that is
-    /// impossible, as without the body.
-    fn rehash_in_first_format(&mut self, claimed_host: &str, send: &Send) -> Option<()> {
-        let body = match send {
-            Send::Detached { body, .. } => body,
-            Send::Attached { .. } => self.body.as_ref()?,
-        };
-        let claimed_host = claimed_host.as_bytes();
-        // Keep the claim's spelling of the host only if it names the request's own host.
-        let host = if plain_host(claimed_host) == self.host { claimed_host } else { &self.host };
-
-        for digest in self.digests.iter_mut().filter(|digest| digest.framed.has_changed()) {
-            digest.value = digest.framed.as_at_first(body)?.digest(host);
-            digest.recipe = FIRST_VERSION_RECIPE;
-            // `framed` has the current format, so a later change of the host must not use it.
-            digest.can_rehash = false;
-        }
         Some(())
     }
 

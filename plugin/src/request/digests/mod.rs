@@ -6,9 +6,10 @@
 //! ask for a changed claim ([`detour`]).
 
 mod detour;
+mod old_keys;
 mod recipes;
 
-use latchkey_core::config::{Execute, Part, Rule, normalized_path, plain_host};
+use latchkey_core::config::{Part, Rule, plain_host};
 use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
@@ -21,10 +22,6 @@ use self::recipes::Recipes;
 /// the request's host name. Kept small, because one callback may rehash a whole batch of requests.
 const FRAMED_BYTES_MAX: usize = 16 * 1024;
 
-/// The largest request body that is copied when Envoy's router sends the request (attached mode).
-/// The copy is needed to compute a fingerprint in the format of Latchkey's first version.
-const COPIED_BYTES_MAX: usize = 64 * 1024;
-
 /// The hashes of a request's content, from which its fingerprints are computed.
 #[derive(Debug)]
 pub struct Digests {
@@ -36,7 +33,7 @@ pub struct Digests {
     /// The request's host in its plain spelling: in lower case, and without a port.
     host: Vec<u8>,
     /// A copy of the body if Envoy's router sends the request (attached mode). Needed if the key's
-    /// record has a fingerprint in the format of Latchkey's first version.
+    /// record has a fingerprint in the first format.
     body: Option<Vec<u8>>,
     /// The `Cookie` header of a session's request. It is hashed only if the request has to wait.
     cookies: Vec<u8>,
@@ -72,12 +69,7 @@ impl Digests {
         let Recipes { distinct: recipes, mut by_name } = Recipes::new(request, names, rule);
 
         let mut frames = Recipe::frame_all(&recipes, request);
-        // Also hash the normalised path, because Envoy may have normalised that of the first
-        // attempt: every Envoy configuration that 0.3.0 generated did so.
-        if let Some(path) = normalized_path(request.path) {
-            frames.extend(Recipe::frame_all(&recipes, &Parts { path: &path, ..*request }));
-            add_second_round(&mut by_name, recipes.len());
-        }
+        frames.extend(old_keys::frames_with_normalized_path(request, &recipes, &mut by_name));
 
         // `frames` has one entry for each recipe, and then perhaps another round for the normalised
         // path.
@@ -88,7 +80,7 @@ impl Digests {
             .map(|(recipe, framed)| Digest::new(recipe, framed, request.authority))
             .collect();
 
-        let body = copy_body_if_needed(request.body, &digests, rule);
+        let body = old_keys::copy_body_if_needed(request.body, &digests, rule);
         Self { digests, by_name, host: plain_host(request.authority), body, cookies: Vec::new() }
     }
 
@@ -160,26 +152,5 @@ impl Digests {
             bytes = bytes.saturating_add(digest.framed.size());
         }
         bytes.saturating_add(self.cookies.len())
-    }
-}
-
-/// A copy of `body`, if it may have to be hashed again in the format of Latchkey's first version.
-/// Only attached mode needs the copy, because there only Envoy keeps the body.
-fn copy_body_if_needed(body: &[u8], digests: &[Digest], rule: &Rule) -> Option<Vec<u8>> {
-    if rule.execute != Execute::Attached || body.len() > COPIED_BYTES_MAX {
-        return None;
-    }
-
-    let differs_in_first_format = digests.iter().any(|digest| digest.framed.has_changed());
-    if differs_in_first_format { Some(body.to_vec()) } else { None }
-}
-
-/// Extends each name's indexes to a second round of digests, which follows the `round_length`
-/// digests of the first. With three recipes, `[0, 2]` becomes `[0, 2, 3, 5]`.
-fn add_second_round(by_name: &mut [Vec<usize>], round_length: usize) {
-    for indexes in by_name {
-        let second: Vec<_> =
-            indexes.iter().map(|index| index.saturating_add(round_length)).collect();
-        indexes.extend(second);
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of what the server stores if a key or client name is a credential, and what an older server can read.
+//! Tests of what the server stores if a key or client name is a credential.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::key::identity::Identity;
@@ -93,27 +93,10 @@ fn only_the_named_cookie_counts_in_a_fingerprint() {
 }
 
 #[test]
-fn newer_encodings_are_used_only_for_claims_that_version_0_5_0_would_misread() {
-    for (fields, is_newer) in [
-        (json!({ "outcomes": { "declined": [200] }, "once_per": "body:id" }), true),
-        (json!({ "outcomes": { "not_done": [204] } }), true),
-        (json!({ "one_at_a_time": "cookie:sid" }), true),
-        (
-            json!({ "outcomes": { "final": [500], "retryable": [409] }, "client": { "header": "authorization" } }),
-            false,
-        ),
-    ] {
-        let message = message(claim(&fields, "sid=a"));
-        assert_eq!(message.kind.is_none() && message.on_order.is_empty(), is_newer, "{fields}");
-        assert_eq!(stored(message).first() > Some(&2), is_newer, "{fields}");
-    }
-}
-
-#[test]
 fn a_cooldown_needs_a_server_that_knows_it_and_a_server_refuses_a_newer_protocol() {
     let mut message =
         message(claim(&json!({ "one_at_a_time": "cookie:sid", "cooldown_s": 60 }), "sid=a"));
-    assert!(message.kind.is_none() && message.for_newer_server.is_empty());
+    assert!(message.kind.is_none() && message.needs_protocol == 1);
     assert!(decode_record(&stored(message.clone())).unwrap().subject.has_cooldown());
     message.needs_protocol = PROTOCOL + 1;
     assert_eq!(decode_operation(message), Err(WireError::OldServer(PROTOCOL + 1)));

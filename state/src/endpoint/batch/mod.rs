@@ -99,7 +99,7 @@ impl Batch {
         }
 
         let namespace = gateway?.namespace.as_str();
-        // The first release's filters do not name their namespace.
+        // A name that is empty or too long is never counted or stored.
         let is_named = (1..=TEXT_BYTES_MAX).contains(&namespace.len());
         if is_named && !access.allows(namespace) { Some(namespace) } else { None }
     }

@@ -19,7 +19,7 @@ use tower::ServiceExt as _;
 
 use super::*;
 use crate::faulty::{Fault, Faulty};
-use crate::statistics::{RequestResult, Statistic, Width, read};
+use crate::statistics::{Statistic, Width, read};
 use crate::{Driver, StoreClock};
 
 mod questions;
@@ -84,7 +84,7 @@ fn message(operations: &[Operation]) -> BatchRequest {
     let gateway = Gateway {
         node: "edge-1".into(),
         worker: vec![1, 2],
-        filter_version: "0.1.0".into(),
+        filter_version: env!("CARGO_PKG_VERSION").into(),
         configuration_hash: vec![3],
         executions_in_flight: 4,
         ..Gateway::default()
@@ -108,14 +108,32 @@ async fn a_gateways_counts_of_requests_without_a_key_or_a_claim_are_capped() {
     let rows = read(&driver, Width::Minute, 0, u64::MAX).await.unwrap();
     let found: Vec<_> = rows.iter().map(|row| (row.what, row.n, row.rule.as_str())).collect();
     let most = 200_000_000;
-    // This gateway does not report which responses its clients got, so the server infers those statistics.
-    let expected = [
-        (Statistic::Unkeyed, 10, ""),
-        (Statistic::StateFailures, most, ""),
-        (Statistic::Result(RequestResult::Unkeyed), 10, ""),
-        (Statistic::Result(RequestResult::StateUnavailable), most, ""),
-    ];
+    let expected = [(Statistic::Unkeyed, 10, ""), (Statistic::StateFailures, most, "")];
     assert_eq!(found, expected);
+}
+
+#[tokio::test]
+async fn a_filter_before_the_last_release_gets_no_claim_and_hears_what_to_do() {
+    for (version, is_refused) in [
+        ("0.1.0", true),
+        ("0.8.0+0123456789ab.modified", true),
+        ("0.8.99", true),
+        ("0.9.0", false),
+        ("0.9.0-rc.1", false),
+        ("0.10.0+0123456789ab", false),
+        ("our-own-build", false),
+    ] {
+        let Bench { endpoint, driver, .. } = Bench::new().await;
+        let mut call = message(&[claim(1, 1)]);
+        call.gateway.as_mut().unwrap().filter_version = version.into();
+        let response = endpoint.router().oneshot(request(call.encode_to_vec())).await.unwrap();
+        assert_eq!(response.status() == StatusCode::FORBIDDEN, is_refused, "{version}");
+        let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        assert_eq!(String::from_utf8_lossy(&body).contains("Upgrade the filter"), is_refused);
+
+        let next = driver.apply(vec![claim(1, 2)]).await.unwrap().results.remove(0);
+        assert_eq!(matches!(next, Ok(Reply::Claimed(_))), is_refused, "{version}");
+    }
 }
 
 fn batch(operations: &[Operation]) -> Vec<u8> {
@@ -187,7 +205,6 @@ fn complete(key: u8, fence: Fence, bytes: usize) -> Operation {
         terms: terms(),
         subject: subject(key),
         gateway: "edge-1".into(),
-        is_late: false,
     };
     let outcome = Sealed {
         status: 201,

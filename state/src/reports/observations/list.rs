@@ -120,7 +120,7 @@ pub(super) type List = LatestList<Listed>;
 pub(super) enum ListName {
     /// What enforcing would have done with requests.
     Findings,
-    /// The requests whose result observe mode cannot predict. Older servers do not read this list.
+    /// The requests whose result observe mode cannot predict.
     CannotTell,
 }
 

@@ -6,7 +6,6 @@
 //! for operators, such as "would have been prevented".
 
 mod alike;
-pub mod deprecated;
 mod latest;
 mod list;
 mod orders;
@@ -17,10 +16,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::observe;
-use latchkey_core::record::ExecutionId;
 use latchkey_core::record::journal::ObservedRun;
-use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observation;
 
 pub use latest::LISTED_MAX;
@@ -42,7 +38,7 @@ pub struct Observations(Lists);
 #[derive(Debug, Default)]
 pub(crate) struct Reported {
     pub(crate) namespace: String,
-    /// Each observed request, with its *run* if the filter has sent one: the claim and the result
+    /// Each observed request, with its *run* if it has a key or an order: the claim and the result
     /// that an enforcing gateway would have sent.
     pub(crate) observations: Vec<(Observation, Option<ObservedRun>)>,
     /// The webhook events that the gateway has refused for good.
@@ -123,20 +119,17 @@ impl Observations {
 
         // Count what the reports show without the keys' records.
         let mut observations = Vec::new();
-        let mut all_runs = Vec::new();
+        let mut runs = Vec::new();
         for (observation, run) in reported.observations {
-            let runs = if let Some(mut run) = run {
+            if let Some(mut run) = run {
                 tally.add_response(&run);
                 run.move_to_store_clock(now, observation.ago_us);
-                vec![(Identity::of(&run.claim.subject), run)]
+                let identity = Identity::of(&run.claim.subject);
+                tally.add_observation(&observation, Some((identity, &run.claim.subject)));
+                runs.push((identity, run));
             } else {
-                runs_from_old_filter(&observation, namespace, now)
-            };
-
-            // `None` if the request has no run, and so gets no record.
-            let key = runs.last().map(|(identity, run)| (*identity, &run.claim.subject));
-            tally.add_observation(&observation, key);
-            all_runs.extend(runs);
+                tally.add_observation(&observation, None);
+            }
             observations.push(observation);
         }
 
@@ -145,7 +138,7 @@ impl Observations {
         }
 
         // Write the requests into their records, and count what enforcing would have done.
-        for (identity, added) in driver.observe(all_runs).await {
+        for (identity, added) in driver.observe(runs).await {
             tally.count_added_runs(identity, added);
         }
         driver.bookkeeping().duplicates.note(std::mem::take(&mut tally.duplicates)).await;
@@ -153,15 +146,4 @@ impl Observations {
         // Look for retries that no record shows, because they have a new key or none.
         alike::store_and_find_retries(driver, &tally, &observations).await
     }
-}
-
-/// Filters up to 0.5.0 send no run, so this derives the runs from the observation's other fields.
-fn runs_from_old_filter(
-    observation: &Observation,
-    namespace: &str,
-    now: StoreTime,
-) -> Vec<(Identity, ObservedRun)> {
-    // The id must be new. Zero is taken by `ExecutionId::OBSERVED`.
-    let execution = ExecutionId(fastrand::u128(1..).to_be_bytes());
-    observe::deprecated::runs(observation, namespace, execution, now)
 }

@@ -1,42 +1,95 @@
 //! Tests of observe mode when reports of several gateways reach the store at the same time, or out of order.
 
 use futures_util::future::join_all;
+use latchkey_core::budget::Budget;
+use latchkey_core::fingerprint::{Candidate, Fingerprint};
+use latchkey_core::operation::{Claim, Fail, FailKind};
 use latchkey_core::record::journal::CannotTell;
-use latchkey_core::time::StoreTime;
-use latchkey_core::wire::state_v1::{ObservedOrder, OrderResult};
+use latchkey_core::record::order::OrderDigest;
+use latchkey_core::record::{
+    ExecutionId, FinalKind, OnAmbiguous, Redirect, Sealed, Subject, Terms,
+};
+use latchkey_core::time::{SECOND_US, StoreTime};
 
 use super::*;
 use crate::StoreClock;
 use crate::faulty::{Fault, Faulty};
 use crate::statistics::{self, Statistic, Width};
 
-/// A gateway's report that a request ran in observe mode. The key is fixed, and `address` stands for the URL.
-fn run(address: u8, redirects: bool) -> Observation {
-    Observation {
-        name: vec![1; 32],
-        fingerprint: vec![address; 32],
-        content: vec![2; 32],
-        rule: "payments".to_owned(),
-        ran: true,
-        status: if redirects { 307 } else { 201 },
-        ttl_us: 60_000_000,
-        redirects,
-        ..Observation::default()
+const NOW: StoreTime = StoreTime(1_800_000_000_000_000);
+
+/// A request that has just got a 201 in observe mode. The key is fixed, and `address` stands for the URL.
+fn run(address: u8) -> ObservedRun {
+    let fingerprint = Fingerprint { version: 1, secret: "a".into(), digest: [address; 32] };
+    let claim = Claim {
+        execution: ExecutionId(fastrand::u128(1..).to_be_bytes()),
+        candidates: vec![Candidate { fingerprint, derived_key: "derived".into(), recipe: 1 }],
+        terms: Terms {
+            on_ambiguous: OnAmbiguous::Hold,
+            attempts_max: 30,
+            lease_us: 15 * SECOND_US,
+            ttl_us: 60 * SECOND_US,
+            held_ttl_us: 60 * SECOND_US,
+            strangers: None,
+            derives_key: None,
+            second_person: false,
+            label_repeats: false,
+            outcomes: 0,
+        },
+        subject: Subject {
+            namespace: "default".into(),
+            rule: "payments".into(),
+            key: "key".into(),
+            ..Subject::default()
+        },
+        previous: Vec::new(),
+        gateway: String::new(),
+        budget: Budget::default(),
+        waited: false,
+        age_us: 0,
+        heeds_loss: false,
+        deliveries: vec![[address; 32]],
+        omits_deliveries: false,
+    };
+    ObservedRun {
+        claim,
+        began_at: NOW,
+        ended_at: NOW,
+        result: Ok(Sealed { status: 201, kind: FinalKind::Succeeded, ..Sealed::default() }),
+        may_mean_running: false,
+        wait_ms: 0,
+        is_rejected: false,
+        is_resent: false,
+        cannot_tell: None,
     }
+}
+
+fn earlier(age_s: u64, run: ObservedRun) -> ObservedRun {
+    let at = StoreTime(NOW.0 - age_s * SECOND_US);
+    ObservedRun { began_at: at, ended_at: at, ..run }
+}
+
+fn unanswered(run: ObservedRun) -> ObservedRun {
+    ObservedRun { result: Err(Fail::observed(FailKind::Ambiguous, None, 0)), ..run }
+}
+
+fn reported(run: ObservedRun) -> Reported {
+    let observation = Observation {
+        rule: "payments".to_owned(),
+        ago_us: NOW.since(run.ended_at),
+        resent: run.is_resent,
+        ..Observation::default()
+    };
+    let namespace = run.claim.subject.namespace.clone();
+    Reported { namespace, observations: vec![(observation, Some(run))], ..Reported::default() }
 }
 
 /// Reports the observed request `first`, and then those in `at_once` concurrently. Returns the count of each
 /// kind of finding of observe mode.
-async fn findings(first: Observation, at_once: Vec<Observation>) -> BTreeMap<Statistic, u64> {
-    let (store, driver) =
-        Faulty::empty(&StoreClock::manual(StoreTime(1_800_000_000_000_000))).await;
+async fn findings(first: ObservedRun, at_once: Vec<ObservedRun>) -> BTreeMap<Statistic, u64> {
+    let (store, driver) = Faulty::empty(&StoreClock::manual(NOW)).await;
     let (observations, statistics) = (Observations::default(), Statistics::default());
-    let report = |run: Observation| {
-        let namespace = "default".to_owned();
-        let reported =
-            Reported { namespace, observations: vec![(run, None)], ..Reported::default() };
-        observations.note(&driver, &statistics, reported)
-    };
+    let report = |run| observations.note(&driver, &statistics, reported(run));
     report(first).await.unwrap();
     // Delay all store calls equally, so that each report reads before any report writes.
     store.fail_all(Fault::IsSlow);
@@ -54,37 +107,39 @@ async fn findings(first: Observation, at_once: Vec<Observation>) -> BTreeMap<Sta
 #[tokio::test(start_paused = true)]
 async fn observe_mode_counts_each_duplicate_of_a_redirected_request_in_concurrent_reports() {
     for runs in [2, 3, 20] {
-        let found = findings(run(1, true), vec![run(2, false); runs]).await;
+        let redirect = Some(Box::new(Redirect { from: [1; 32], to: [2; 32] }));
+        let result = Ok(Sealed {
+            status: 307,
+            kind: FinalKind::of(307, None),
+            redirect,
+            ..Sealed::default()
+        });
+        let redirected = earlier(1, ObservedRun { result, ..run(1) });
+        let found = findings(redirected, (0..runs).map(|_| run(2)).collect()).await;
         assert_eq!(found, [(Statistic::ObservedPrevented, runs as u64 - 1)].into());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn observe_mode_counts_only_one_concurrent_retry_as_allowed_after_an_unknown_outcome() {
-    let unknown = Observation { may_rerun: true, status: 0, ..run(1, false) };
-    let found = findings(unknown, vec![run(1, false); 3]).await;
+    let rerun = || {
+        let mut run = run(1);
+        run.claim.terms.on_ambiguous = OnAmbiguous::Reexecute;
+        run
+    };
+    let found = findings(earlier(1, unanswered(rerun())), vec![rerun(), rerun(), rerun()]).await;
     assert_eq!(found, [(Statistic::ObservedAllowed, 1), (Statistic::ObservedPrevented, 2)].into());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_clients_retry_that_envoy_also_retried_counts_once_whichever_gateway_reports_first() {
-    let now = StoreTime(1_800_000_000_000_000);
     for ages_s in [[2, 1], [1, 2]] {
-        let (_, driver) = Faulty::empty(&StoreClock::manual(now)).await;
+        let (_, driver) = Faulty::empty(&StoreClock::manual(NOW)).await;
         let (observations, counts) = (Observations::default(), Statistics::default());
         for age_s in ages_s {
-            let (namespace, execution) = ("default".to_owned(), ExecutionId([age_s; 16]));
-            let resent =
-                Observation { resent: true, ago_us: u64::from(age_s) * 1_000_000, ..run(1, false) };
-            let (_, mut request) =
-                observe::deprecated::runs(&resent, &namespace, execution, now).remove(0);
-            (request.cannot_tell, request.is_resent) = (Some(CannotTell::EnvoyRetried), true);
-            let reported = Reported {
-                namespace,
-                observations: vec![(resent, Some(request))],
-                ..Reported::default()
-            };
-            observations.note(&driver, &counts, reported).await.unwrap();
+            let cannot_tell = Some(CannotTell::EnvoyRetried);
+            let resent = earlier(age_s, ObservedRun { cannot_tell, is_resent: true, ..run(1) });
+            observations.note(&driver, &counts, reported(resent)).await.unwrap();
         }
         counts.flush(&driver).await.unwrap();
         let rows = statistics::read(&driver, Width::Minute, 0, u64::MAX).await.unwrap();
@@ -94,26 +149,27 @@ async fn a_clients_retry_that_envoy_also_retried_counts_once_whichever_gateway_r
 }
 
 /// A success of order 1001 with the key `key`.
-fn payment(key: u8) -> Observation {
-    let order = ObservedOrder {
-        identity: vec![200; 32],
+fn payment(key: u8) -> ObservedRun {
+    let mut run = run(key);
+    run.claim.candidates[0].derived_key = format!("derived-{key}");
+    run.claim.subject = Subject {
+        key: format!("key-{key}"),
+        request_id: key.to_string(),
         label: "1001".to_owned(),
-        fingerprint: vec![key; 32],
-        result: OrderResult::Paid.into(),
+        order: Some(OrderDigest([200; 32])),
+        ..run.claim.subject
     };
-    let request_id = key.to_string();
-    Observation { name: vec![key; 32], request_id, order: Some(order), ..run(key, false) }
+    run
 }
 
 #[tokio::test(start_paused = true)]
 async fn observe_mode_lists_an_order_once_with_all_payments_from_concurrent_reports() {
-    let (store, driver) =
-        Faulty::empty(&StoreClock::manual(StoreTime(1_800_000_000_000_000))).await;
+    let (store, driver) = Faulty::empty(&StoreClock::manual(NOW)).await;
     let (servers, statistics) = (<[Observations; 2]>::default(), Statistics::default());
     let report = |namespace: &str, key: u8| {
-        let (namespace, observations) = (namespace.to_owned(), vec![(payment(key), None)]);
-        let reported = Reported { namespace, observations, ..Reported::default() };
-        servers[usize::from(key % 2)].note(&driver, &statistics, reported)
+        let mut payment = payment(key);
+        payment.claim.subject.namespace = namespace.to_owned();
+        servers[usize::from(key % 2)].note(&driver, &statistics, reported(payment))
     };
     store.fail_all(Fault::IsSlow);
     for result in join_all((1..=5).map(|key| report("default", key))).await {
@@ -134,8 +190,7 @@ async fn observe_mode_lists_an_order_once_with_all_payments_from_concurrent_repo
 #[tokio::test(start_paused = true)]
 async fn observe_mode_counts_two_payments_after_an_orders_unknown_outcome_as_blocked_then_duplicate()
  {
-    let mut unknown = Observation { status: 0, ago_us: 1, ..payment(1) };
-    unknown.order.as_mut().unwrap().set_result(OrderResult::Unknown);
+    let unknown = earlier(1, unanswered(payment(1)));
     let found = findings(unknown, vec![payment(2), payment(3)]).await;
     assert_eq!(found, [(Statistic::ObservedBlocked, 1), (Statistic::ObservedPrevented, 1)].into());
 }

@@ -15,7 +15,7 @@ pub(super) fn answer(server: &MemoryServer, call: &Call) -> Upstream {
         let reports = taken.observations.len() + taken.waited.len() + taken.results.len() + events;
         let is_sign_of_life = !taken.worker.is_empty();
         assert!(reports + taken.lost.len() > 0 || is_sign_of_life, "a call that tells nothing");
-        let reply = wire::ObservationsReply { knows_orders: true, counts_once: true };
+        let reply = wire::ObservationsReply { counts_once: true };
         return Upstream::answer(200, &reply.encode_to_vec());
     }
     Upstream::answer(200, &server.apply(&call.body).expect("a valid batch"))

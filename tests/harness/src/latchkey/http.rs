@@ -42,7 +42,7 @@ pub fn get(address: SocketAddr, path: &str) -> Answer {
 pub fn batch_head(headers: &[&str], length: usize) -> String {
     let more: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
     format!(
-        "POST /state/v1/batch HTTP/1.1\r\nhost: latchkey\r\nconnection: close\r\n\
+        "POST /state/v2/batch HTTP/1.1\r\nhost: latchkey\r\nconnection: close\r\n\
          content-type: application/x-protobuf\r\ncontent-length: {length}\r\n{more}\r\n"
     )
 }

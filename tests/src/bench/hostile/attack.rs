@@ -55,7 +55,7 @@ impl Target {
     /// Where a stranger can send a body.
     const fn body_path(self) -> &'static str {
         match self {
-            Self::State => "/state/v1/batch",
+            Self::State => "/state/v2/batch",
             Self::Metrics => "/metrics",
             Self::Admin => "/api/v1/session",
         }

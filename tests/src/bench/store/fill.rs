@@ -193,7 +193,7 @@ async fn claim(
 }
 
 async fn send(server: SocketAddr, operations: Vec<Operation>) -> anyhow::Result<Vec<Reply>> {
-    let request = Request::post("/state/v1/batch")
+    let request = Request::post("/state/v2/batch")
         .header("content-type", "application/x-protobuf")
         .bytes(encode(operations)?);
     let mut response = request.send(server).await?;
@@ -270,7 +270,6 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         waited: false,
         age_us: 0,
         heeds_loss: false,
-        // Without a delivery, the server takes the claim for that of an older filter.
         deliveries: vec![[1; 32]],
         omits_deliveries: false,
         previous: Vec::new(),

@@ -177,10 +177,9 @@ async fn a_stream_passes_a_proxy_that_speaks_http2() {
     .await;
 }
 
-/// Like a server before 0.3.0, this one answers 404.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_without_streams_gets_http_calls_and_the_log_says_so_once() {
-    const REASON: &str = "the server is too old for streams";
+async fn a_proxy_without_a_route_for_streams_gets_http_calls_and_the_log_says_so_once() {
+    const REASON: &str = "a proxy has no route for streams";
     let change = |setup: &mut Setup| {
         behind_a_proxy(setup, "unknown")?;
         setup.workers = 2;

@@ -25,7 +25,6 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
         headers.clear();
     }
 
-    // The one part from which 0.2.0 read this sender's event id. It finds the keys of that version.
     let first_id = match source {
         Some(source) if !forms.is_empty() => source.sender().first_id,
         Some(_) | None => None,

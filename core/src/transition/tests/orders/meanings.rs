@@ -220,7 +220,7 @@ fn a_302_that_arrives_after_a_release_blocks_the_order_again_because_it_may_have
 }
 
 #[test]
-fn order_results_stored_by_the_previous_version_are_classified_when_read() {
+fn order_results_stored_without_their_kind_are_classified_when_read() {
     type Change = fn(&mut record_v1::Record, &mut crate::wire::state_v1::Sealed);
     let cases: [(&[&str], Change, &str); 6] = [
         (&["202"], |_, _| {}, "pending"),
@@ -242,6 +242,7 @@ fn order_results_stored_by_the_previous_version_are_classified_when_read() {
             panic!("no result")
         };
         let outcome = state.outcome.as_mut().unwrap();
+        outcome.is_said_declined = outcome.kind() == state_v1::FinalKind::Declined;
         outcome.kind = 0;
         change(&mut message, outcome);
         message.state = Some(record_v1::record::State::Completed(state));

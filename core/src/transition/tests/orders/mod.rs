@@ -26,7 +26,7 @@ use crate::transition::duplicates::{Cause, Finding};
 use crate::transition::names::NameInStore;
 use crate::transition::order::names::obstacle;
 use crate::transition::order::{standing_for, standing_of_key};
-use crate::wire::{decode_operation, encode_operation, encode_record, is_refusal_of_form};
+use crate::wire::{Message as _, decode_operation, encode_operation, encode_record, state_v1};
 
 impl Store {
     #[track_caller]
@@ -437,21 +437,15 @@ fn a_superseded_key_is_not_data_loss_and_a_backups_payment_is_restored_to_an_unp
 }
 
 #[test]
-fn an_older_server_cannot_decode_the_operations_or_records_of_orders() {
+fn an_operation_means_the_same_if_it_is_nested() {
     let claim = order_claim(1, "a", 1, HOLD);
     let identity = Identity::of(&claim.subject);
     let event = Event::Filter { void_after: START, event: FilterEvent::Claim(claim) };
     let operation = Operation { identity, event };
-    let mut message = encode_operation(operation.clone()).unwrap();
-    assert_eq!(decode_operation(message.clone()), Ok(operation));
-
-    message.for_newer_server.clear();
-    assert!(is_refusal_of_form(&decode_operation(message).unwrap_err().to_string()));
-    assert_eq!(
-        encode_record(answered(201).the_record().clone())[0],
-        2,
-        "older servers read only 1"
-    );
+    let message = encode_operation(operation.clone()).unwrap();
+    let nested = state_v1::Operation { nested: message.encode_to_vec(), ..Default::default() };
+    assert_eq!(decode_operation(message), Ok(operation.clone()));
+    assert_eq!(decode_operation(nested), Ok(operation));
 }
 
 #[test]

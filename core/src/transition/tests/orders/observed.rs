@@ -148,21 +148,6 @@ fn observe_mode_counts_an_orders_second_success_as_a_second_payment_with_any_key
 }
 
 #[test]
-fn an_observed_order_can_be_described_for_older_servers() {
-    use crate::wire::state_v1::{Observation, OrderResult};
-
-    for (status, result) in [(201, OrderResult::Paid), (402, OrderResult::Declined)] {
-        let request = run(order_claim(1, "key", 1, HOLD), &status.to_string());
-        let mut observation = Observation::default();
-        crate::observe::deprecated::describe(&mut observation, &request);
-
-        assert!(observation.ran);
-        assert_eq!(observation.status, status);
-        assert_eq!(observation.order.unwrap().result(), result);
-    }
-}
-
-#[test]
 fn a_request_that_envoy_retried_without_a_connection_is_not_known_to_have_run() {
     let retried = Some(CannotTell::EnvoyRetried);
     let mut store = Store::new();
@@ -465,14 +450,6 @@ fn an_old_versions_observe_mode_entry_without_a_status_becomes_an_ended_unknown_
     let record = Placeholder { until: START.plus(TTL), kind }.record(subject(), START).unwrap();
     assert_eq!(Vec::from_iter(record.attempts.iter().map(|attempt| attempt.fate)), [Fate::Unknown]);
     assert_eq!(decode_record(&encode_record(record.clone())).ok(), Some(record));
-}
-
-#[test]
-fn a_retry_that_an_old_filter_reports_in_observe_mode_is_matched_by_its_fingerprint_digest() {
-    let mut store = Store::new();
-    store.observes(run(key_claim(1, HOLD), "201"));
-    let retry = ObservedRun::of_digest(subject(), [1; 32], Some(201), TTL, START.plus(9 * SECOND));
-    assert_eq!(store.observes(retry).remove(0).forecast.answer.unwrap().code(), Some("replay"));
 }
 
 #[test]

@@ -11,11 +11,12 @@ use latchkey_core::time::{SECOND_US, StoreTime};
 use latchkey_core::wire::decode_record;
 use redis::{FromRedisValue, cmd};
 
-use crate::migration::Migration;
+use crate::old_records::migration;
+use crate::old_records::migration::Migration;
 use crate::statistics::{Row, Statistic};
 use crate::stores::redis::RedisStore;
 use crate::transfer::{put, raise_counts};
-use crate::{Collection, Entry, Name, Store as _, StoreError, Value, migration};
+use crate::{Collection, Entry, Name, Store as _, StoreError, Value};
 
 /// How many keys, or entries of the audit log, are read at once.
 const PAGE_SIZE: usize = 256;
@@ -90,7 +91,7 @@ impl RedisStore {
         tracing::warn!(
             keys,
             "migrated the store. The old entries stay as a copy, which is not encrypted: see \
-             docs/upgrading.md"
+             docs/store-details.md#the-first-format"
         );
         Ok(())
     }

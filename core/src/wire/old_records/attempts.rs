@@ -1,5 +1,5 @@
-//! Servers up to 0.4.0 drop a record's list of attempts when they change it. So each record also
-//! has the [`OlderFields`], and the attempts are derived from those if they are missing.
+//! Servers up to 0.4.0 stored no list of attempts, and dropped it when they changed a record. Such
+//! a record's attempts are derived from its state and its [`OlderFields`].
 //!
 //! An attempt's *fate* is what it has done at the service, and its *fence* is also the time of its
 //! claim. An attempt is *cleared* if an operator or the service has declared that it had no effect.
@@ -12,9 +12,8 @@ use crate::record::{CompletedBy, Fence, FinalKind, Record, State};
 use crate::time::StoreTime;
 use crate::wire::record_v1 as wire;
 
-/// The record fields in which older servers track a key's attempts, besides its state and its
+/// The record fields in which those servers tracked a key's attempts, besides its state and its
 /// earlier executions.
-#[derive(Default)]
 pub(crate) struct OlderFields {
     /// The calls that have timed out, and whose gateways still wait for a late answer.
     pub(crate) listening: Vec<wire::OpenCall>,
@@ -25,24 +24,6 @@ pub(crate) struct OlderFields {
 }
 
 impl OlderFields {
-    /// The older fields to store with `record`, derived from its attempts.
-    pub(crate) fn of(record: &Record) -> Self {
-        let mut fields = Self { is_said_done: record.is_said_done(), ..Self::default() };
-        if !record.unresolved() {
-            return fields;
-        }
-
-        for attempt in record.attempts.iter() {
-            if let Some(until) = attempt.listens_until() {
-                fields.listening.push(wire::OpenCall { fence: attempt.fence.0, until_us: until.0 });
-            }
-            if attempt.has_timed_out() && attempt.may_run_until().is_some() {
-                fields.timed_out_at_us = fields.timed_out_at_us.max(attempt.at.0);
-            }
-        }
-        fields
-    }
-
     /// Reconstructs the list of attempts for a `record` that was stored without one.
     pub(crate) fn attempts_of(&self, record: &Record) -> Attempts {
         let mut attempts = Attempts::default();

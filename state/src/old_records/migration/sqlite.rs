@@ -10,11 +10,12 @@ use latchkey_core::wire::FirstRecord;
 use rusqlite::{Connection, ErrorCode, params};
 use rustix::fs::{FlockOperation, fcntl_lock};
 
-use crate::migration::{Migration, failed};
+use crate::old_records::migration;
+use crate::old_records::migration::{Migration, failed};
 use crate::statistics::{Row, Statistic};
 use crate::stores::clock::wall_time;
 use crate::stores::sqlite::schema::{FIRST_VERSION, SCHEMA, SCHEMA_VERSION, make_private};
-use crate::{Entry, Kept, StoreError, migration};
+use crate::{Entry, Kept, StoreError};
 
 type MigrationResult<T> = Result<T, Box<dyn Error>>;
 

@@ -1,6 +1,9 @@
-//! Builds ordinary records from what versions up to 0.5.0 have reported and stored in observe mode.
+//! Up to 0.5.0, observe mode stored a placeholder with only an HTTP status and the digest of a
+//! fingerprint. This file makes an ordinary record of it.
+//!
+//! That record's fingerprint has the version 0, until a claim with the same digest supplies the
+//! fingerprint's other fields.
 
-use super::fingerprints::UNKNOWN_VERSION;
 use crate::bounds::{ATTEMPTS_MAX, LEASE_MIN_MS, TTL_MAX_S};
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
@@ -9,15 +12,21 @@ use crate::operation::{Claim, Fail, FailKind};
 use crate::record::attempts::Fate;
 use crate::record::journal::ObservedRun;
 use crate::record::placeholder::{Placeholder, PlaceholderKind};
-use crate::record::{ExecutionId, FinalKind, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms};
+use crate::record::{
+    CompletedBy, ExecutionId, FinalKind, OnAmbiguous, REST_US, Record, Sealed, State, Subject,
+    Terms,
+};
 use crate::time::StoreTime;
 use crate::transition::Env;
 use crate::transition::observed::attempt;
 
+/// The version of a fingerprint of which only the digest is known.
+const UNKNOWN_VERSION: u32 = 0;
+
 impl ObservedRun {
     /// An observe-mode request of which only the fingerprint's `digest` and the final `status` are
     /// known.
-    pub(crate) fn of_digest(
+    fn of_digest(
         subject: Subject,
         digest: [u8; 32],
         status: Option<u16>,
@@ -79,7 +88,7 @@ impl ObservedRun {
 }
 
 impl Placeholder {
-    /// Converts an older version's placeholder for an observe-mode request into a record with the
+    /// Converts this placeholder for an observe-mode request into a record with the
     /// same expiry.
     #[must_use]
     pub fn record(&self, subject: Subject, now: StoreTime) -> Option<Record> {
@@ -88,7 +97,7 @@ impl Placeholder {
             return None;
         }
 
-        // An older version's placeholder has no timestamp. Backdate the new record by the minimum
+        // The placeholder has no timestamp. Backdate the new record by the minimum
         // age for deletion (`REST_US`), so that an operator can delete it at once.
         let at = StoreTime(now.0.saturating_sub(REST_US));
         let digest = fingerprint.as_slice().try_into().unwrap_or_default();
@@ -97,6 +106,8 @@ impl Placeholder {
         let mut record = attempt::add(None, &run, &Env::default())?;
         // The record's time is made up, so it must not suggest that the request is still running.
         record.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::MayRun);
+        // Nothing says whether the request had an effect, so its key never passes to another request.
+        record.trail = None;
         Some(record)
     }
 
@@ -121,5 +132,39 @@ impl Placeholder {
         record.terms = Terms { ttl_us: record.terms.ttl_us, outcomes: 0, ..claim.terms };
         record.leave_to_person();
         Some(record)
+    }
+}
+
+impl Record {
+    /// If the record has only the digest of its fingerprint, fills in the rest from `claim`, so that
+    /// requests can be compared with the record and an operator can resolve it.
+    pub(crate) fn complete_old_fingerprint(&mut self, claim: &Claim) {
+        let stored = &self.candidate.fingerprint;
+        let is_resolved = matches!(self.state, State::Completed { by: CompletedBy::Operator, .. });
+        if stored.version != UNKNOWN_VERSION || is_resolved {
+            return;
+        }
+
+        let digest = stored.digest;
+        let same = claim.candidates.iter().find(|candidate| candidate.fingerprint.digest == digest);
+        let Some(mut candidate) = same.or(claim.candidates.first()).cloned() else { return };
+        // The claim is a different request. Keep the stored digest, so that the two still differ.
+        if same.is_none() {
+            candidate.fingerprint.version = UNKNOWN_VERSION;
+            candidate.fingerprint.digest = digest;
+        }
+
+        if self.is_order() {
+            candidate.derived_key.clone_from(&self.candidate.derived_key);
+        } else if self.subject.label.is_empty() {
+            self.subject.label.clone_from(&claim.subject.label);
+        }
+        self.candidate = candidate;
+
+        self.subject.order = claim.subject.order.or(self.subject.order);
+        self.subject.scope = claim.subject.scope;
+        self.subject.host.clone_from(&claim.subject.host);
+        self.terms.held_ttl_us = self.terms.held_ttl_us.max(claim.terms.held_ttl_us);
+        self.terms.second_person |= claim.terms.second_person;
     }
 }

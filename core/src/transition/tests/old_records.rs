@@ -1,21 +1,31 @@
-//! Records that an older server version has rewritten. Such a server drops a record's list of attempts.
+//! Records that a server up to 0.4.0 has written. They have no list of attempts.
 
 use super::fixture::*;
 use crate::doubt::{Case, Decision, Doubt, OtherKeys, doubts};
 use crate::label::Standing::{self, Declined, Succeeded, Unknown, WaitsForRetry};
 use crate::operation::{Fail, FailKind, FilterEvent, Reply, Ticket, Timing, Verdict};
 use crate::record::OnAmbiguous;
-use crate::wire::{Message, decode_record, encode_record, record_v1};
+use crate::record::placeholder::{Placeholder, PlaceholderKind};
+use crate::wire::{Message, WireError, decode_record, encode_record, record_v1};
 
 const TIMED_OUT: Timing = Timing::TimedOut { listens_us: 60 * SECOND };
 
-/// A copy of `store` after an older server has rewritten the record, and so dropped its list of attempts.
+/// A copy of `store` as such a server has left it.
 fn rewritten(store: &Store) -> Store {
     let bytes = encode_record(store.the_record().clone());
     assert_eq!(decode_record(&bytes).as_ref(), Ok(store.the_record()));
     let mut older = record_v1::Record::decode(&bytes[1..]).unwrap();
     older.attempts = None;
-    let record = decode_record(&[vec![bytes[0]], older.encode_to_vec()].concat()).unwrap();
+    older.is_said_done = store.the_record().is_said_done();
+    for attempt in store.the_record().attempts.iter().filter(|_| store.the_record().unresolved()) {
+        if let Some(until) = attempt.listens_until() {
+            older.listening.push(record_v1::OpenCall { fence: attempt.fence.0, until_us: until.0 });
+        }
+        if attempt.has_timed_out() && attempt.may_run_until().is_some() {
+            older.timed_out_at_us = older.timed_out_at_us.max(attempt.at.0);
+        }
+    }
+    let record = decode_record(&[vec![1], older.encode_to_vec()].concat()).unwrap();
     Store { record: Some(record), ..store.clone() }
 }
 
@@ -129,5 +139,30 @@ fn a_record_whose_only_attempt_is_running_or_has_succeeded_stores_no_attempt_lis
     for (store, _) in [live(HOLD), completed()] {
         let bytes = encode_record(store.the_record().clone());
         assert_eq!(record_v1::Record::decode(&bytes[1..]).unwrap().attempts, None);
+    }
+}
+
+#[test]
+fn a_record_is_read_with_the_first_byte_of_each_release_and_with_no_later_one() {
+    let record = held().0.the_record().clone();
+    let mut bytes = encode_record(record.clone());
+    for format in 1..=4 {
+        bytes[0] = format;
+        assert_eq!(decode_record(&bytes).as_ref(), Ok(&record));
+    }
+    bytes[0] = 5;
+    assert_eq!(decode_record(&bytes), Err(WireError::Format(5)));
+}
+
+#[test]
+fn the_key_of_an_observed_placeholder_never_passes_to_another_request() {
+    for status in [None, Some(400), Some(201)] {
+        let kind = PlaceholderKind::Observed {
+            namespace: subject().namespace,
+            fingerprint: vec![1; 32],
+            status,
+        };
+        let record = Placeholder { until: START.plus(TTL), kind }.record(subject(), START).unwrap();
+        assert!(record.is_bound_to_request(), "{status:?}");
     }
 }

@@ -5,7 +5,7 @@
 //! says how they were hashed. A `Candidate` has a finished fingerprint, and `Framed` is the input
 //! for one.
 
-use super::{Candidate, Framed, VERSION_JSON, VERSION_LARGE, VERSION_RAW, json};
+use crate::fingerprint::{Candidate, Framed, VERSION_JSON, VERSION_LARGE, VERSION_RAW, json};
 
 /// The first release's fingerprint version for JSON, which hashed each value of the tree.
 const VERSION_JSON_TREE: u32 = 2;

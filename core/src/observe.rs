@@ -5,8 +5,6 @@
 //! done. This module covers what no record can show: Envoy's own retries, identical requests that
 //! share no key, and why enforce mode might have got another result.
 
-pub mod deprecated;
-
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Execute, Rule};

@@ -3,15 +3,15 @@
 
 use prost::Message;
 
-use super::outcome::{decode_outcome, encode_sealed};
-use super::record_message::from_message;
-use super::seal::Lock;
-use super::{record_v1, state_v1};
 use crate::fingerprint::Secret;
 use crate::http::syntax::is_valid;
 use crate::key::identity::Identity;
 use crate::record::{Outcome, Record, Sealed, State};
 use crate::time::StoreTime;
+use crate::wire::outcome::{decode_outcome, encode_sealed};
+use crate::wire::record_message::from_message;
+use crate::wire::seal::Lock;
+use crate::wire::{record_v1, state_v1};
 
 /// A record in the storage format of Latchkey's first version.
 #[derive(Debug)]

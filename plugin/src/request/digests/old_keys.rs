@@ -1,0 +1,72 @@
+//! Hashes a request as earlier releases did, so that the keys which they have stored still match
+//! their retries. The module `request::old_keys` of `latchkey_core` has the formats.
+
+use std::borrow::Cow;
+
+use latchkey_core::config::{Execute, Rule, normalized_path, plain_host};
+use latchkey_core::fingerprint::{Framed, Parts, Recipe};
+
+use super::{Digest, Digests};
+use crate::request::Send;
+
+/// Latchkey's first version stored no checksum of its recipe, so its records have 0 in that place.
+const FIRST_VERSION_RECIPE: u32 = 0;
+
+/// The largest request body that is copied when Envoy's router sends the request (attached mode).
+/// The copy is needed to compute a fingerprint in the format of Latchkey's first version.
+const COPIED_BYTES_MAX: usize = 64 * 1024;
+
+impl Digests {
+    /// Computes the digests again in the format of Latchkey's first version. `None` if that is
+    /// impossible, as without the body.
+    pub(super) fn rehash_in_first_format(&mut self, claimed_host: &str, send: &Send) -> Option<()> {
+        let body = match send {
+            Send::Detached { body, .. } => body,
+            Send::Attached { .. } => self.body.as_ref()?,
+        };
+        let claimed_host = claimed_host.as_bytes();
+        // Keep the claim's spelling of the host only if it names the request's own host.
+        let host = if plain_host(claimed_host) == self.host { claimed_host } else { &self.host };
+
+        for digest in self.digests.iter_mut().filter(|digest| digest.framed.has_changed()) {
+            digest.value = digest.framed.as_at_first(body)?.digest(host);
+            digest.recipe = FIRST_VERSION_RECIPE;
+            // `framed` has the current format, so a later change of the host must not use it.
+            digest.can_rehash = false;
+        }
+        Some(())
+    }
+}
+
+/// A copy of `body`, if it may have to be hashed again in the format of Latchkey's first version.
+/// Only attached mode needs the copy, because there only Envoy keeps the body.
+pub(super) fn copy_body_if_needed(body: &[u8], digests: &[Digest], rule: &Rule) -> Option<Vec<u8>> {
+    if rule.execute != Execute::Attached || body.len() > COPIED_BYTES_MAX {
+        return None;
+    }
+
+    let differs_in_first_format = digests.iter().any(|digest| digest.framed.has_changed());
+    if differs_in_first_format { Some(body.to_vec()) } else { None }
+}
+
+/// A second round of hash inputs if normalising changes the request's path, because every Envoy
+/// configuration that 0.3.0 generated normalised paths. Adds their indexes to `by_name`.
+pub(super) fn frames_with_normalized_path(
+    request: &Parts<'_>,
+    recipes: &[Cow<'_, Recipe>],
+    by_name: &mut [Vec<usize>],
+) -> Vec<Framed> {
+    let Some(path) = normalized_path(request.path) else { return Vec::new() };
+    add_second_round(by_name, recipes.len());
+    Recipe::frame_all(recipes, &Parts { path: &path, ..*request })
+}
+
+/// Extends each name's indexes to a second round of digests, which follows the `round_length`
+/// digests of the first. With three recipes, `[0, 2]` becomes `[0, 2, 3, 5]`.
+fn add_second_round(by_name: &mut [Vec<usize>], round_length: usize) {
+    for indexes in by_name {
+        let second: Vec<_> =
+            indexes.iter().map(|index| index.saturating_add(round_length)).collect();
+        indexes.extend(second);
+    }
+}
