@@ -55,13 +55,12 @@ groups:
 # What the status cannot tell you.
 - name: latchkey-outside
   rules:
-  # Without this alert, no finding would look like no problem. The second part finds servers up to 0.7.0,
-  # which do not name their findings. The last line finds a Prometheus that has never seen a server.
+  # Without this alert, no finding would look like no problem. The last line finds a Prometheus that has
+  # never seen a server.
   - alert: LatchkeyStatusMissing
     expr: |
       count by (job, namespace) (last_over_time(latchkey_build_info[4d]))
         unless count by (job, namespace) (latchkey_must_act)
-      or count by (job, namespace) (latchkey_must_act == 1) unless count by (job, namespace) (latchkey_finding)
       or on () absent(latchkey_must_act)
     for: 2m
     labels: { severity: page }
@@ -69,9 +68,9 @@ groups:
       summary: No server reports the status
       description: >-
         Prometheus gets no findings{{ with $labels.job }} from {{ . }}{{ end }}. Why: all servers are down,
-        and new requests fail. Or Prometheus scrapes no server that has the admin API and version 0.8.0 or
-        later. What to do: read the servers' logs, and start them with their store. Never replace the store
-        with an empty one. If they run, check their `metrics_listen`.
+        and new requests fail. Or Prometheus scrapes no server that has the admin API. What to do: read the
+        servers' logs, and start them with their store. Never replace the store with an empty one. If they
+        run, check their `metrics_listen`.
       runbook: docs/guarantees.md#what-happens-when-something-dies
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/guarantees.md#what-happens-when-something-dies

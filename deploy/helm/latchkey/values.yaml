@@ -145,13 +145,13 @@ serviceMonitor:
 # Alerts for Prometheus Operator. They watch all jobs, so turn them on in one release per Prometheus.
 prometheusRule:
   enabled: false
-  file: alerts.yaml # Set it to status-alerts.yaml, unless your routes need the names of the older alerts.
+  file: status-alerts.yaml # The only file.
   labels: {} # What your Prometheus selects.
   alertLabels: {} # For all alerts, for example `team: payments`.
   # Your dashboard's address and `/docs`, or the `docs` folder in your copy of this repository (`/blob/main/docs` on GitHub).
   # Each alert's `runbook_url` then opens its section of the manual. By default, it opens the alert in Prometheus.
   docsUrl: ""
-  # Changes to `enabled`, `expr`, `for`, `labels` and `annotations` of single alerts. For example, with status-alerts.yaml:
+  # Changes to `enabled`, `expr`, `for`, `labels` and `annotations` of single alerts. For example:
   #   LatchkeyFinding: { for: 1h, labels: { severity: page } }
   #   LatchkeyRunningOut: { enabled: false }
   alerts: {}

@@ -5,23 +5,15 @@ use serde_json::Value;
 
 use super::Entry;
 
-const ALERTS: [&str; 2] = [
-    include_str!("../../../deploy/status-alerts.yaml"),
-    include_str!("../../../deploy/alerts.yaml"),
-];
+const ALERTS: &str = include_str!("../../../deploy/status-alerts.yaml");
 
 /// A test generates this page from the comments in `core/src/config/raw/`.
 const FIELDS: &str = include_str!("../../../docs/filter.md");
 
 pub(super) fn alerts() -> Vec<Entry> {
-    let mut entries = Vec::new();
-    for text in ALERTS {
-        let file = serde_saphyr::from_str::<Value>(text).unwrap_or_default();
-        for group in items(&file["groups"]) {
-            entries.extend(items(&group["rules"]).iter().filter_map(alert));
-        }
-    }
-    entries
+    let file = serde_saphyr::from_str::<Value>(ALERTS).unwrap_or_default();
+    let rules = items(&file["groups"]).iter().flat_map(|group| items(&group["rules"]));
+    rules.filter_map(alert).collect()
 }
 
 /// Empty unless `list` is an array.

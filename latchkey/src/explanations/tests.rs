@@ -9,15 +9,12 @@ fn rows(entries: Vec<Entry>) -> impl Iterator<Item = [String; 3]> {
 #[test]
 fn explain_knows_each_name_that_the_program_can_print() {
     let entries: Vec<_> = topics().into_iter().flat_map(|topic| topic.entries).collect();
-    let mut names: Vec<_> = concat!(
-        include_str!("../../../deploy/status-alerts.yaml"),
-        include_str!("../../../deploy/alerts.yaml")
-    )
-    .split("- alert: ")
-    .skip(1)
-    .filter_map(|rest| rest.lines().next())
-    .collect();
-    assert!(names.contains(&"LatchkeyMustAct"));
+    let mut names: Vec<_> = include_str!("../../../deploy/status-alerts.yaml")
+        .split("- alert: ")
+        .skip(1)
+        .filter_map(|rest| rest.lines().next())
+        .collect();
+    assert!(names.contains(&"LatchkeyUrgentFinding"));
     names.extend(
         RequestResult::ALL.into_iter().filter(|result| result.is_error()).map(RequestResult::name),
     );

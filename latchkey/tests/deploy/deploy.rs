@@ -7,16 +7,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-use latchkey_harness::tools::{
-    Tools, can_run, fetched, fetched_or_skip, output, postgres, redis_server,
-};
+use latchkey_harness::tools::{Tools, can_run, fetched, fetched_or_skip, output, redis_server};
 use serde::Deserialize;
 use serde_json::Value;
 
 use promql::{Metric, Metrics, check};
 
-const ALERTS: &str = include_str!("../../../deploy/alerts.yaml");
-const STATUS_ALERTS: &str = include_str!("../../../deploy/status-alerts.yaml");
+const ALERTS: &str = include_str!("../../../deploy/status-alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../deploy/grafana.json");
 const PAGE: &str = include_str!("../../../docs/metrics.md");
 const SCENES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/scenes.json");
@@ -39,11 +36,7 @@ struct Alert {
 }
 
 fn alerts() -> Vec<Alert> {
-    [STATUS_ALERTS, ALERTS].into_iter().flat_map(alerts_in).collect()
-}
-
-fn alerts_in(text: &str) -> Vec<Alert> {
-    let file: Value = serde_saphyr::from_str(text).unwrap();
+    let file: Value = serde_saphyr::from_str(ALERTS).unwrap();
     let (settings, groups) = file["groups"].as_array().unwrap().split_first().unwrap();
     assert_eq!(settings["name"], "latchkey-settings");
     let fields = |it: &Value| it.as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ");
@@ -157,24 +150,16 @@ fn every_alert_says_what_happened_and_where_to_read_on() {
 }
 
 fn judge_alerts(promtool: &Path, scenes: &str) {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/run.py");
-    output(Command::new("python3").arg(script).env("PROMTOOL", promtool).env("SCENES", scenes))
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/status.py");
+    output(Command::new("python3").args(["-B", script]).arg(promtool).env("SCENES", scenes))
         .unwrap();
 }
 
 #[test]
-fn alerts_fire_for_their_faults_and_only_then() {
+fn a_few_alerts_tell_of_each_finding_and_of_what_the_status_cannot_see() {
+    assert!(alerts().len() <= 8);
     if let Some(promtool) = fetched_or_skip("promtool", "the alerts on recorded faults") {
         judge_alerts(&promtool, SCENES);
-    }
-}
-
-#[test]
-fn a_few_alerts_tell_of_each_finding_and_of_what_the_status_cannot_see() {
-    assert!(alerts_in(STATUS_ALERTS).len() <= 8);
-    if let Some(promtool) = fetched_or_skip("promtool", "the alerts of the status") {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/status.py");
-        output(Command::new("python3").args(["-B", script]).arg(promtool)).unwrap();
     }
 }
 
@@ -220,7 +205,7 @@ fn alerts_hold_on_freshly_recorded_scenes() {
     recorder
         .args(["-rmn", "python3", script, FRESH])
         .args([tools.latchkey, tools.envoy, faketime.trim().into()])
-        .args([redis_server().unwrap(), fetched(&["redis-cli"]).unwrap(), postgres().unwrap()])
+        .args([redis_server().unwrap(), fetched(&["redis-cli"]).unwrap()])
         // These modules include PyYAML.
         .env("PYTHONPATH", fetched(&["kubernetes"]).unwrap());
     output(&mut recorder).unwrap();

@@ -75,7 +75,7 @@ assert {"name": "LATCHKEY_ADMIN_ENVIRONMENT", "value": "1000000"} in environment
 paths = [it["value"] for it in environment if it["name"].endswith("_FILE")]
 assert sorted(paths) == ["/run/latchkey/secret", "/run/latchkey/token"], paths
 
-# The schema has exactly the server's settings, deprecated ones too, but not those that the chart sets.
+# The schema has exactly the server's settings, but not those that the chart sets.
 table = (ROOT / "latchkey/src/config/table.rs").read_text()
 known = set(re.findall(r'name: "([a-z0-9_]+)",', table))
 assert len(known) == table.count(" = Row {"), "cannot read all settings of table.rs"
@@ -181,16 +181,17 @@ assert secure["tlsConfig"] == {"ca": {"secret": {"name": "tls", "key": "ca.crt"}
 assert endpoint({"tlsConfig": {"serverName": "own"}}, {"tlsSecret": "tls"})["tlsConfig"] == {"serverName": "own"}
 
 # The packed chart has the alerts and the dashboard, and Helm leaves their templates alone.
-alerts = yaml.load((ROOT / "deploy/alerts.yaml").read_text(), LOADER)["groups"]
+alerts = yaml.load((ROOT / "deploy/status-alerts.yaml").read_text(), LOADER)["groups"]
 rendered = objects({"prometheusRule": {"enabled": True}})["PrometheusRule"]["spec"]["groups"]
 assert rendered == alerts
 rendered = objects({"prometheusRule": {"enabled": True, "file": "status-alerts.yaml"}})["PrometheusRule"]["spec"]
-assert rendered == yaml.load((ROOT / "deploy/status-alerts.yaml").read_text(), LOADER)
+assert rendered == {"groups": alerts}
+assert objects({"prometheusRule": {"file": "alerts.yaml"}}) == objects({})
 for group in alerts:
-    group["rules"] = [it for it in group["rules"] if it.get("alert") != "LatchkeyConflictRateHigh"]
+    group["rules"] = [it for it in group["rules"] if it.get("alert") != "LatchkeyRunningOut"]
     for rule in [it for it in group["rules"] if "alert" in it]:
         rule["labels"] = {**rule["labels"], "team": "payments"}
-        if rule["alert"] == "LatchkeyKeysHeld":
+        if rule["alert"] == "LatchkeyFinding":
             rule["for"], rule["labels"]["severity"] = "1h", "page"
 assert full["PrometheusRule"]["spec"]["groups"] == alerts
 
@@ -211,10 +212,6 @@ def notes(values):
     return next(text for name, text in files(values).items() if name.endswith("NOTES.txt"))
 
 
-# `helm upgrade --reuse-values` carries the default of 0.6.0 along.
-old_default = "ghcr.io/latchkey/latchkey"
-assert "does not own" in notes({"image": {"repository": old_default}})
-assert "does not own" in notes({"image": {"repository": ""}, "container": {"image": f"{old_default}:0.6.0"}})
 assert "WARNING" not in notes({}) and "WARNING" not in notes(options)
 assert "http://localhost:7072" in notes({}) and "https://localhost:7072" in notes(options)
 assert "port-forward" not in notes({"settings": {"admin_listen": "off"}})
@@ -233,7 +230,7 @@ for wrong, name in [
     ({"extraContainers": [{"name": "proxy", "imgae": "proxy"}]}, "imgae"),
     ({"resources": {"limtis": {"cpu": 1}}}, "limtis"),
     ({"pod": {"containers": [{"name": "latchkey"}]}}, "`container`"),
-    *(({"settings": {it: "a"}}, it) for it in ["gateway_ca_flie", "token", "secret", *reserved]),
+    *(({"settings": {it: "a"}}, it) for it in ["gateway_ca_flie", "sqlite_synchronous", "token", "secret", *reserved]),
     ({"extraEnv": [{"name": "LATCHKEY_GATEWAY_CA_FLIE", "value": "a"}]}, "LATCHKEY_GATEWAY_CA_FLIE"),
     ({"podLabels": {"app.kubernetes.io/name": "a"}}, "app.kubernetes.io/name"),
     ({"preStopSeconds": 21}, "terminationGracePeriodSeconds to at least 31"),
@@ -247,6 +244,7 @@ for wrong, name in [
     ({"networkPolicy": policy, "serviceMonitor": {"enabled": True}}, "networkPolicy.metrics"),
     ({"serviceMonitor": {"intervalSeconds": 60}}, "intervalSeconds"),
     ({"prometheusRule": {"enabled": True, "alerts": {"LatchkeyKeyHeld": {"for": "1h"}}}}, "LatchkeyKeyHeld"),
+    ({"prometheusRule": {"enabled": True, "file": "alerts.yaml"}}, "prometheusRule.file=status-alerts.yaml"),
 ]:
     try:
         files(wrong)

@@ -1,7 +1,9 @@
 {{- $values := .Values.prometheusRule | default dict }}
 {{- if and (include "latchkey.isEnabled" .) $values.enabled }}
-{{- $name := $values.file | default "alerts.yaml" }}
-{{- $file := .Files.Get (print "files/" $name) | fromYaml }}
+{{- if eq ($values.file | toString) "alerts.yaml" }}
+{{- fail "prometheusRule.file is alerts.yaml, which the chart no longer has. Its alerts now have the names in deploy/status-alerts.yaml. Update the routes and silences that name an alert, and pass --set prometheusRule.file=status-alerts.yaml." }}
+{{- end }}
+{{- $file := .Files.Get "files/status-alerts.yaml" | fromYaml }}
 {{- $changes := $values.alerts | default dict }}
 {{- $unknown := keys $changes }}
 {{- $groups := list }}
@@ -21,7 +23,7 @@
   {{- if $rules }}{{ $groups = append $groups (set $group "rules" $rules) }}{{ end }}
 {{- end }}
 {{- with $unknown }}
-{{- fail (printf "prometheusRule.alerts has unknown alerts: %s. Use the names in deploy/%s." (sortAlpha . | join ", ") $name) }}
+{{- fail (printf "prometheusRule.alerts has unknown alerts: %s. Use the names in deploy/status-alerts.yaml." (sortAlpha . | join ", ")) }}
 {{- end }}
 apiVersion: {{ include "latchkey.operatorApi" . }}
 kind: PrometheusRule

@@ -21,7 +21,7 @@ from pathlib import Path
 
 import yaml
 
-Tools = namedtuple("Tools", "latchkey envoy faketime redis redis_cli postgres")
+Tools = namedtuple("Tools", "latchkey envoy faketime redis redis_cli")
 METRICS = re.compile(r"latchkey_(?!store_duration|background_task)|envoy_server_(live|days)|envoy_listener_manager_lds_update")
 MUST_ACT = "latchkey_must_act"
 # A server caches that gauge for 10 s. Gateways report their requests within half of that time.
@@ -33,33 +33,19 @@ PORTS = itertools.count(12000)
 RULES = {
     "payments": {},
     "refunds": {},
-    "asking": {"on_ambiguous": "ask", "held_ttl_s": 86400},
-    "passing": {"on_state_failure": "pass"},
-    "repeating": {"on_ambiguous": "reexecute"},
-    "single": {"on_ambiguous": "reexecute", "retry": {"attempts_max": 1}},
-    "brief": {"ttl_s": 5, "held_ttl_s": 5},
-    "budgeted": {"retry": {"budget": {"ratio": 0.001, "min_per_s": 0}}},
-    "events": {"source": "stripe-events", "key": {"required": True}},
 }
 
 
 class Service(http.server.BaseHTTPRequestHandler):
-    seen = set()
-
     def do_POST(self):
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         if body == b"slow":
             self.server.has_slow_request.set()
             time.sleep(1.5)
-        if body == b"fail once" and self.headers["idempotency-key"] not in self.seen:
-            self.seen.add(self.headers["idempotency-key"])
-            body = b"fail"
-        response = b"x" * 4000 if body == b"large" else b""
         with contextlib.suppress(OSError):
             self.send_response({b"fail": 500, b"busy": 429}.get(body, 200))
-            self.send_header("content-length", str(len(response)))
+            self.send_header("content-length", "0")
             self.end_headers()
-            self.wfile.write(response)
 
     def log_message(self, *_):
         pass
@@ -99,10 +85,8 @@ def wait(what, condition, seconds=180):
 class Program:
     def __init__(self, lab, command, port=None, path=None, tls=None, **env):
         self.port, self.path, self.tls = port, path, tls
-        # Python ignores SIGXFSZ. The server inherits that, so it survives a limit on file sizes.
         self.process = subprocess.Popen(
             command, cwd=lab.folder, env={**lab.env, **env}, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-            restore_signals=False,
         )
         lab.callback(self.kill)
 
@@ -146,11 +130,8 @@ class Lab(contextlib.ExitStack):
     def resize_disk(self, size):
         self.run("mount", "-o", f"remount,size={size}", "tmpfs", "disk")
 
-    def fill_disk(self, size=None):
-        """Without a size, until it is full."""
-        with open(self.folder / "disk/other", "ab", buffering=0) as file, contextlib.suppress(OSError):
-            while file.write(bytes(size or 1 << 20)) and not size:
-                pass
+    def fill_disk(self, size):
+        (self.folder / "disk/other").write_bytes(bytes(size))
 
     def start(self, store="sqlite:disk/keys.db"):
         self.start_server(store), self.start_gateway()
@@ -169,14 +150,13 @@ class Lab(contextlib.ExitStack):
         time.sleep(3)
         return self.server
 
-    def envoy_config(self, *flags, has_filter=True, **fields):
+    def envoy_config(self, *flags, has_filter=True):
         rule = {"key": {"required": False}, "client": {"header": "x-client-id", "missing": "bypass"},
                 "execute": {"direct": True}, "on_ambiguous": "hold", "lease_ms": 5000}
         (self.folder / "filter.json").write_text(json.dumps({
             "namespace": "alerts", "secrets": [{"id": "1", "env": "LATCHKEY_SECRET"}],
             "state": {"cluster": "latchkey", "token_env": "LATCHKEY_TOKEN", "token_optional": True},
             "rules": [{"name": name, "match": {"path_prefix": f"/{name}"}, **rule, **own} for name, own in RULES.items()],
-            **fields,
         }))
         config = yaml.safe_load(self.run(
             self.tools.latchkey, "envoy-config", "--config", "filter.json", "--files", ".", *flags,
@@ -244,10 +224,10 @@ class Lab(contextlib.ExitStack):
         thread.join()
 
     @contextlib.contextmanager
-    def scene(self, name, refresh_status=True):
+    def scene(self, name):
         """Stores each series as its value after the block, or as [before, after] if it changed.
 
-        A timestamp is stored as its distance from the end of the block. With `refresh_status`,
+        A timestamp is stored as its distance from the end of the block.
         MUST_ACT comes from a later scrape, because its cached value is from before the block.
         """
         programs = {"server": self.server, "gateway": self.gateway}
@@ -262,7 +242,7 @@ class Lab(contextlib.ExitStack):
                     values[series] = value and (value - int(time.time()) or -1)
                 else:
                     values[series] = value if first.get(series, 0) == value else [first.get(series, 0), value]
-        if refresh_status and self.scenes[f"{name}/server"]:
+        if self.scenes[f"{name}/server"]:
             time.sleep(STATUS_CACHE_S)
             self.scenes[f"{name}/server"][MUST_ACT] = self.server.scrape()[MUST_ACT]
         print(name, flush=True)
@@ -274,16 +254,6 @@ class Lab(contextlib.ExitStack):
     def repeat(self, action, times=1):
         for _ in range(times):
             time.sleep(REPEAT_S - time.time() % REPEAT_S)
-            action()
-
-    def record_finding(self, name, action=lambda: None):
-        """For a fault that the status reports only if it lasts. Repeats the action until then, and records it."""
-        def has_finding():
-            self.repeat(action)
-            return self.server.scrape()[MUST_ACT]
-
-        wait(f"a finding for {name}", has_finding)
-        with self.scene(name, refresh_status=False):
             action()
 
 

@@ -52,7 +52,7 @@ def pages_when(lab, prometheus, failing, **labels):
 
 
 enable_loopback()
-with Lab(Tools(LATCHKEY, ENVOY, None, None, None, None)) as lab:
+with Lab(Tools(LATCHKEY, ENVOY, None, None, None)) as lab:
     lab.start()
     prometheus = start_prometheus(lab)
     lab.pay(1, body="fail")

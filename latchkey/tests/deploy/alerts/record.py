@@ -4,10 +4,10 @@ Record again for each release, when you add a scene, and when a metric changes:
 
     LATCHKEY_UPDATE=1 cargo xtask test --test deploy alerts_hold_on_freshly_recorded_scenes -- --ignored
 
-That takes up to ten minutes. It needs Linux, `openssl`, `faketime`, and `ulimit -Hn` of 18,000.
+That takes a few minutes. It needs Linux, `openssl` and `faketime`.
 To replace only the scenes of some groups, which are functions of scenes.py, run this with PyYAML:
 
-    unshare -rmn python3 record.py FILE LATCHKEY ENVOY LIBFAKETIME_MT REDIS REDIS_CLI POSTGRES [GROUP]...
+    unshare -rmn python3 record.py FILE LATCHKEY ENVOY LIBFAKETIME_MT REDIS REDIS_CLI [GROUP]...
 
 `unshare` gives the recorder its own disks and ports.
 """
@@ -48,10 +48,10 @@ def record(group):
         return lab.scenes
 
 
-if len(sys.argv) < 8 or not set(sys.argv[8:]) <= set(GROUPS):
+if len(sys.argv) < 7 or not set(sys.argv[7:]) <= set(GROUPS):
     sys.exit(f"{__doc__}\nGroups: {', '.join(GROUPS)}")
 OUTPUT = Path(sys.argv[1])
-tools, groups = Tools(*map(os.path.abspath, sys.argv[2:8])), sys.argv[8:]
+tools, groups = Tools(*map(os.path.abspath, sys.argv[2:7])), sys.argv[7:]
 enable_loopback()
 scenes, failures = read() if groups else {}, []
 # Most of the time is waiting. With more groups at once, calls to the state can time out.

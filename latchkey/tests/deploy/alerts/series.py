@@ -1,12 +1,10 @@
-"""Stretches the recorded scenes to hours and days."""
+"""Stretches the recorded scenes to many minutes."""
 
 import functools
 import json
 import os
 import re
 from pathlib import Path
-
-from cases import DAY
 
 HERE = Path(__file__).resolve().parent
 SCENES = json.loads(Path(os.environ.get("SCENES", HERE / "scenes.json")).read_text())
@@ -37,15 +35,14 @@ def timeline(phases):
     """Each minute's scene with the start of its phase, and the series of all scenes."""
     minutes, scenes = [], []
     for names, length in phases:
-        turns, start = [targets(it) for it in names.split(", ")], len(minutes)
-        scenes += map(targets, set(names.split(", ")))
-        minutes += [(turns[it % len(turns)], start) for it in range(length)]
+        scenes.append(targets(names))
+        minutes += [(targets(names), len(minutes))] * length
     # Most results never happen, and would only slow the test down.
     return minutes, sorted({key for it in scenes for key, (a, b) in it.items() if "result=" not in key[1] or a != b})
 
 
 @functools.cache
-def values(phases, key, is_days):
+def values(phases, key):
     """A counter rises in each minute as it did in the scene. After a gap it starts at 0, except Envoy's own.
 
     Free space falls in the same way while the disk is the same. A timestamp keeps its distance from
@@ -53,7 +50,7 @@ def values(phases, key, is_days):
     """
     (name, labels), value, disk, found = key, 0, None, []
     is_counter, is_timestamp = name in COUNTERS, "_timestamp_" in name
-    for minute, (scene, start) in enumerate(timeline(phases)[0]):
+    for scene, start in timeline(phases)[0]:
         if key not in scene:
             value, disk = value if name.startswith("envoy_") else 0, None
             found.append("stale ")
@@ -66,14 +63,13 @@ def values(phases, key, is_days):
             value = max(0, value + after - before) if disk == previous else after
         else:
             value = after + start * 60 * is_timestamp
-        is_scraped = not is_days or minute % 4 == 0 or 0 < minute - DAY < 60
-        found.append(f"{value} " if is_scraped else "_ ")
+        found.append(f"{value} ")
     return "".join(found)
 
 
-def stretch(phases, rules, is_days=False):
+def stretch(phases, rules):
     """The series that the rules read, with a value for each minute in promtool's format."""
-    return {key: values(phases, key, is_days) for key in timeline(phases)[1] if key[0] in words(rules)}
+    return {key: values(phases, key) for key in timeline(phases)[1] if key[0] in words(rules)}
 
 
 @functools.cache

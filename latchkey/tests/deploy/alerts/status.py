@@ -1,14 +1,22 @@
-"""Has promtool evaluate status-alerts.yaml on recorded faults, and on findings that come and go."""
+"""Has promtool evaluate status-alerts.yaml on recorded faults, and on findings that come and go.
+
+The scenes come from record.py. Each minute plays its scene once. `a + b` is two servers and two gateways,
+and `-` is no target.
+"""
 
 import json
+import re
+import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from urllib.parse import quote
 
 from series import stretch
 
-FILE = Path(__file__).resolve().parents[4] / "deploy/status-alerts.yaml"
+ROOT = Path(__file__).resolve().parents[4]
+FILE = ROOT / "deploy/status-alerts.yaml"
 RULES = FILE.read_text()
 TWO = "healthy + healthy"
 
@@ -76,20 +84,54 @@ def findings():
 def blind_spots():
     """A healthy job does not hide the others."""
     series = {'up{job="calm"}': "0x20", 'up{job="not-ours"}': "0x20"}
-    for job, must_act in {"calm": "0x20", "old-server": "1x20", "without-admin": "_x20"}.items():
+    for job, must_act in {"calm": "0x20", "without-admin": "_x20"}.items():
         series |= {
             f'latchkey_build_info{{job="{job}"}}': "1x20",
             f'latchkey_must_act{{job="{job}"}}': must_act,
             f'latchkey_executions_in_flight{{job="{job}"}}': "0x20",
         }
     firing = 'count by (severity, job) (ALERTS{alertstate="firing"})'
-    pages = [f'severity="page", job="{job}"' for job in ["old-server", "without-admin"]]
-    yield group(series, [expect(15, firing, ['severity="ticket", job="calm"', *pages])])
+    yield group(series, [expect(15, firing, ['severity="ticket", job="calm"', 'severity="page", job="without-admin"'])])
     yield group({}, [expect(5, firing, ['severity="page"'])])
 
 
-with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
-    groups = [*(recorded_fault(*fault) for fault in FAULTS), findings(), *blind_spots()]
-    json.dump({"rule_files": [str(FILE)], "tests": groups}, file)
-    file.flush()
-    sys.exit(subprocess.call([sys.argv[1], "test", "rules", file.name]))
+def links(docs: str) -> tuple[str, dict]:
+    """Without the setting `docs`, a link leads to Prometheus. With it, to the section that `runbook` names."""
+    prometheus = "http://127.0.0.1:9090"
+    setting, *alerts = re.split(r"(?=  - alert: )", RULES.replace('url: ""', f'url: "{docs}"'))
+    rules, tests = setting, []
+    for alert in alerts:
+        name = re.search(r"alert: (\w+)", alert)[1]
+        annotations = re.search(r"    annotations:\n((?:      .*\n)+)", alert)[1]
+        # As labels, the texts are in `ALERTS`, where a query can search them.
+        rules += f"  - alert: {name}\n    expr: vector(1)\n    labels:\n{annotations}"
+
+        page = re.search(r"runbook: docs(\S+)", annotations)[1]
+        query = quote(f"ALERTS{{alertname='{name}'}}")
+        link = docs + page if docs else f"{prometheus}/graph?g0.expr={query}&g0.tab=1"
+        label = f'alertname="{name}"'
+        texts = f'runbook_url="{link}", description!~".*(error expanding|no value).*"'
+        tests.append(expect(1, f"count by (alertname) (ALERTS{{{label}, {texts}}})", [label]))
+    return rules, {**group({}, tests), "external_url": prometheus}
+
+
+def promtool(folder: Path, *arguments: str) -> None:
+    subprocess.run([sys.argv[1], *arguments], cwd=folder, check=True)
+
+
+def evaluate(folder: Path, rules: str, groups: list[dict]) -> None:
+    (folder / "rules.yaml").write_text(rules)
+    (folder / "tests.json").write_text(json.dumps({"rule_files": ["rules.yaml"], "tests": groups}))
+    promtool(folder, "test", "rules", "tests.json")
+
+
+with tempfile.TemporaryDirectory() as temporary:
+    folder = Path(temporary)
+    shutil.copy(ROOT / "docs/examples/prometheus.yaml", folder)
+    shutil.copy(FILE, folder)
+    promtool(folder, "check", "config", "prometheus.yaml")
+
+    evaluate(folder, RULES, [*(recorded_fault(*fault) for fault in FAULTS), findings(), *blind_spots()])
+    for docs in ["", "http://127.0.0.1:3000/latchkey/docs"]:
+        rules, test = links(docs)
+        evaluate(folder, rules, [test])
