@@ -47,7 +47,7 @@ async fn the_printed_commands_keep_the_secret_and_another_secret_gets_503() -> R
     assert_eq!(start_and_pay(load).await?.status, 200);
     assert_eq!(fs::metadata(&secrets)?.permissions().mode() & 0o777, 0o600);
     assert!(start_and_pay(load).await?.is_replayed());
-    // As 0.2.0 printed it: a new secret, and no token.
+    // A new secret, and no token.
     let refused = start_and_pay("export LATCHKEY_SECRET=another-one-of-enough-bytes").await?;
     let text = refused.json()["detail"].to_string();
     assert!(

@@ -149,7 +149,7 @@ with_postgres() {
 upgrade_while_running() {
   sudo apt install /test/old.deb
   eval "$(DOCS=/usr/share/doc/latchkey/docs printed server-details.md 'Debian and Ubuntu' | grep -v 'apt install')"
-  # A secret file, as the manual of 0.7.0 passes it.
+  # An administrator's own drop-in, which passes a secret file.
   sudo sh -e <<END
 mkdir /etc/systemd/system/latchkey.service.d
 printf '[Service]\nLoadCredential=webhook:/root/webhook\n' >/etc/systemd/system/latchkey.service.d/webhook.conf
@@ -184,28 +184,22 @@ END
   has_receipt 2
 }
 
-# Only 0.7.0 and older versions start like this. The store's URL has the folder's real path.
-upgrade_without_init() {
-  sudo apt install /test/old.deb
-  ! grep ^store_must_exist /etc/latchkey/server.toml || return 0
-  latchkey envoy-config --upstream 127.0.0.1:8080 >envoy.yaml
-  grep -E 'SECRET|TOKEN' latchkey.env | sudo install -m 600 /dev/stdin /etc/latchkey/environment
-  echo LATCHKEY_STORE=sqlite:/var/lib/private/latchkey/state.sqlite | sudo tee -a /etc/latchkey/environment
-  sudo systemctl start latchkey
-  set -a
-  . ./latchkey.env
-  set +a
-  envoy -c envoy.yaml
-  has_receipt 1
-  sudo systemctl stop latchkey
-
-  sudo mount --bind /var/lib/private/latchkey /var/lib/private/latchkey
-  says 'mount the volume there' install_package
-  sudo umount /var/lib/private/latchkey
+# Packages up to 0.7.0 stored the data in systemd's private folder, and the store's URL can name that folder.
+move_private_data() {
+  local private=/var/lib/private/latchkey
   install_package
-  says inactive systemctl is-active latchkey
-  sudo systemctl start latchkey
-  has_receipt 1
+  sudo rmdir /var/lib/latchkey
+  sudo install --directory --mode 700 /var/lib/private $private
+  sudo ln --symbolic private/latchkey /var/lib/latchkey
+  echo keys | sudo tee $private/state.sqlite
+  echo LATCHKEY_STORE=sqlite:$private/state.sqlite | sudo tee /etc/latchkey/environment
+
+  sudo mount --bind $private $private
+  says 'mount the volume there' install_package
+  sudo umount $private
+  install_package
+  says keys sudo -u latchkey cat /var/lib/latchkey/state.sqlite
+  says sqlite:/var/lib/latchkey/state.sqlite sudo cat /etc/latchkey/environment
 }
 
 python3 "$PAGES/fixtures/shop/service.py" 2>/dev/null &

@@ -68,5 +68,5 @@ fn the_package_of_the_last_release_upgrades_with_its_keys_and_settings() -> anyh
     let name = packed.split(['/', '\n']).find(|name| name.ends_with(".deb"));
     let package = release.join(name.context("no package")?);
     follow("upgrade_while_running", Some(&package))?;
-    follow("upgrade_without_init", Some(&package))
+    follow("move_private_data", None)
 }
