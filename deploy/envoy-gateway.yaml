@@ -3,9 +3,6 @@
 # one stage at a time with --stage 1 and --stage 2.
 # `latchkey envoy-config --for envoy-gateway --envoy DUMP` reads the names and routes of your Envoy. Without
 # --envoy, you have to check the lines marked CHANGE.
-# NOTE: these manifests have no SecurityPolicy, unlike those up to 0.4.0.
-# If the SecurityPolicy `latchkey` guards your routes, keep it until one of your own replaces it.
-# The default rule knows clients by a token, and no longer by x-client-id.
 
 # STAGE 1 prepares the Envoys, and changes no request.
 

@@ -3,8 +3,6 @@
 # one stage at a time with --stage 1 and --stage 2.
 # `latchkey envoy-config --for istio-sidecar --envoy DUMP` reads the names and routes of your Envoy. Without
 # --envoy, you have to check the lines marked CHANGE.
-# NOTE: these manifests have no PeerAuthentication, unlike those up to 0.4.0.
-# If the PeerAuthentication `latchkey` guards your service, keep it until one of your own replaces it.
 
 # STAGE 1 prepares the pods, and changes no request. Add these fields to the pod's template:
 #
@@ -31,20 +29,6 @@
 #     - name: latchkey-registry
 #       secret: { secretName: latchkey-registry, items: [ { key: .dockerconfigjson, path: config.json } ] }
 
-# CHANGE: only a filter that calls directly needs this Sidecar, and the patches of the cluster below.
-# Without this, Istio's cluster for the service takes its address from the client's connection. A direct call
-# has none. Only one Sidecar applies to a pod. So if the pod, its namespace or the mesh has one, copy its `egress`
-# and `outboundTrafficPolicy` into this one, and let `egress` include the namespace of Latchkey's servers.
-apiVersion: networking.istio.io/v1
-kind: Sidecar
-metadata: { name: latchkey, namespace: payments }
-spec:
-  workloadSelector: { labels: { app: payments } }
-  ingress:
-  - port: { number: 8080, protocol: HTTP, name: http }
-    defaultEndpoint: 0.0.0.0:8080
-  inboundConnectionPool: { http: { idleTimeout: 4s } }
----
 apiVersion: networking.istio.io/v1alpha3
 kind: EnvoyFilter
 metadata: { name: latchkey-stage-1, namespace: payments }
@@ -77,27 +61,6 @@ spec:
           - lb_endpoints:
             - endpoint:
                 address: { envoy_internal_address: { server_listener_name: latchkey_execute, endpoint_id: one } }
-  - applyTo: CLUSTER
-    match: { context: SIDECAR_INBOUND, cluster: { portNumber: 8080 } }
-    patch:
-      operation: MERGE
-      value:
-        typed_extension_protocol_options:
-          envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
-            "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
-            # CHANGE: these replace Istio's options, also those of a later DestinationRule or Sidecar.
-            common_http_protocol_options: { idle_timeout: 4s }
-            explicit_http_config: { http_protocol_options: {} }
-            # Envoy marks the filter's direct requests as internal, also for clients from the internet. This
-            # removes the mark from all requests to the service.
-            http_filters:
-            - name: not_internal
-              typed_config:
-                "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
-                mutations: { request_mutations: [ { remove: x-envoy-internal } ] }
-            - name: envoy.filters.http.upstream_codec
-              typed_config:
-                "@type": type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec
 ---
 # STAGE 2 switches the filter on.
 apiVersion: networking.istio.io/v1alpha3
@@ -342,24 +305,3 @@ spec:
           - lb_endpoints:
             - endpoint:
                 address: { envoy_internal_address: { server_listener_name: latchkey_execute, endpoint_id: one } }
-  - applyTo: CLUSTER
-    match: { context: SIDECAR_INBOUND, cluster: { portNumber: 8080 } }
-    patch:
-      operation: MERGE
-      value:
-        typed_extension_protocol_options:
-          envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
-            "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
-            # CHANGE: these replace Istio's options, also those of a later DestinationRule or Sidecar.
-            common_http_protocol_options: { idle_timeout: 4s }
-            explicit_http_config: { http_protocol_options: {} }
-            # Envoy marks the filter's direct requests as internal, also for clients from the internet. This
-            # removes the mark from all requests to the service.
-            http_filters:
-            - name: not_internal
-              typed_config:
-                "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
-                mutations: { request_mutations: [ { remove: x-envoy-internal } ] }
-            - name: envoy.filters.http.upstream_codec
-              typed_config:
-                "@type": type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec

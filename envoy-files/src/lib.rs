@@ -17,7 +17,6 @@
 //! | `coverage`, `write` | List the guarded routes and how Latchkey changes their behaviour, hand the rules to other commands, and print our files from templates. |
 //! | `into` | Plans `--into` and `--remove`. |
 //! | `check_files` | Runs all checks on a user's files. |
-//! | `deprecated` | The functions that only programs for earlier releases call. |
 
 #![forbid(unsafe_code)]
 
@@ -28,7 +27,6 @@ mod change;
 mod check_files;
 mod checks;
 mod coverage;
-mod deprecated;
 mod edit;
 mod endpoint;
 mod execution;
@@ -49,7 +47,6 @@ use check_files::check_source;
 pub use check_files::{check, check_against, findings_in_files};
 pub use coverage::differences::{DIFFERENCES, Difference};
 pub use coverage::filters::{Filter, NamedRule, with_checked_filters, with_filters_of_files};
-pub use deprecated::*;
 pub use endpoint::Endpoint;
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};

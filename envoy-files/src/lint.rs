@@ -128,11 +128,6 @@ lints! {
          answer."
         => "Use `reexecute` for webhooks. If an earlier filter authenticates the senders, set \
          `open_to_strangers` to `false`.";
-    AskWithOneAttempt = ("ask-with-one-attempt", Note):
-        "An outdated server also counts an attempt that your service has not done. The key is then \
-         out of attempts, and needs a person."
-        => "Set `retry.attempts_max` to 2 or more. You can ignore this finding if all your servers \
-            are up to date.";
     OrderNumbersGuessable = ("order-numbers-guessable", Warning):
         "An order belongs to a client name. If shoppers share that name, one of them can send \
          another's order number first, and the real payment is then rejected."
@@ -448,8 +443,8 @@ lints! {
         "Guarded requests reach your service in another form than unguarded or observed ones."
         => "Give both routes the same clusters, rewrites and headers.";
     FileOutdated = ("file-outdated", Note):
-        "The file is safe as it is. But it is from an earlier release, or you have changed it \
-         since, and `--into` would now improve it."
+        "The file is safe as it is. But `--into` would now improve it, because you have changed \
+         the file or upgraded Latchkey."
         => concat!("Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`. \
          Then ", drain_and_restart!(), ".");
     InnerNeedsFirstListener = ("inner-needs-first-listener", Error):
@@ -753,8 +748,7 @@ lints! {
     OrdersNotCovered = ("orders-not-covered", Note):
         "Latchkey only knows the orders that begin after every gateway has `once_per`. A new key \
          can pay an earlier order again."
-        => "Upgrade all servers first, because older ones reject the rule's requests. Then change \
-            all gateways soon after each other. Keep your service's own check for earlier \
+        => "Change all gateways soon after each other. Keep your service's own check for earlier \
             orders.";
     SessionsOverlap = ("sessions-overlap", Warning):
         "Requests only wait for each other under `one_at_a_time`, with the same namespace, client \
@@ -764,9 +758,6 @@ lints! {
     ProtectionDropped = ("protection-dropped", Note):
         "The new rules protect less than the old rules."
         => "Add the finding's line to `rules.json`, unless you want this change.";
-    ServersFirst = ("servers-first", Note):
-        "Older servers do not know a field of this rule, so its requests get 503."
-        => "[Upgrade](upgrading.md) all servers, then the filter, and then change the rules.";
     PreviousRemoved = ("previous-removed", Warning):
         "This is only safe after the retention has passed since a gateway or client last used the \
          earlier value."

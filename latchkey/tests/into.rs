@@ -476,6 +476,52 @@ fn a_build_that_pipes_in_its_template_is_warned_only_if_it_makes_new_secrets() {
     assert_eq!((second.code, second.stdout), (Some(0), first.stdout));
 }
 
+/// A user's Envoy file before and after the last release's `--into`, and how its filter calls the
+/// service. `changed/README.md` has the commands.
+const CHANGED_FILES: [(&str, &str, &str); 2] = [
+    (
+        include_str!("changed/direct.before.yaml"),
+        include_str!("changed/direct.after.yaml"),
+        r#""direct": true"#,
+    ),
+    (
+        include_str!("changed/listener.before.yaml"),
+        include_str!("changed/listener.after.yaml"),
+        r#""cluster": "latchkey_execute""#,
+    ),
+];
+
+#[test]
+fn a_removal_gives_back_the_original_of_a_file_that_the_last_release_has_changed() {
+    for (original, changed, _) in CHANGED_FILES {
+        let folder = Folder::new();
+        fs::write(folder.path("envoy.yaml"), changed).unwrap();
+        folder.succeed("--into envoy.yaml --remove --write");
+        assert_eq!(folder.read("envoy.yaml"), original);
+    }
+}
+
+#[test]
+fn a_file_that_the_last_release_has_changed_takes_a_new_filter_and_another_path() {
+    for (original, changed, calls) in CHANGED_FILES {
+        let folder = Folder::new();
+        fs::write(folder.path("envoy.yaml"), changed).unwrap();
+
+        folder.succeed(&format!("--into envoy.yaml --filter {VERSIONED_FILTER} --write"));
+        assert_eq!(loaded_filter(&folder), VERSIONED_FILTER);
+        assert!(!folder.path("latchkey.env").exists(), "a new secret would lose the stored keys");
+
+        folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
+        let text = folder.read("envoy.yaml");
+        for part in ["/v1/payments", "/v1/refunds", calls] {
+            assert!(text.contains(part), "no {part} in {text}");
+        }
+
+        folder.succeed("--into envoy.yaml --remove --write");
+        assert_eq!(folder.read("envoy.yaml"), original);
+    }
+}
+
 const VERSIONED_FILTER: &str = concat!("latchkey_plugin-", env!("CARGO_PKG_VERSION"), ".wasm");
 
 /// The name of the filter that `envoy.yaml` loads. That file must be WebAssembly.
@@ -490,7 +536,7 @@ fn loaded_filter(folder: &Folder) -> String {
 
 #[test]
 fn a_new_configuration_gets_this_versions_filter_and_the_old_filter_stays() {
-    for old in ["latchkey_plugin.wasm", "of-0.3.0.wasm"] {
+    for old in ["latchkey_plugin.wasm", "own-name.wasm"] {
         for (flags, output) in [
             ("--upstream 127.0.0.1:8080", "envoy.yaml"),
             ("--files .", "envoy.yaml"),
@@ -521,7 +567,7 @@ fn another_build_of_this_version_keeps_its_filter_and_a_diff_writes_none() {
 }
 
 #[test]
-fn a_filter_in_use_is_replaced_only_when_it_lacks_a_field_of_the_rules() {
+fn a_filter_in_use_is_replaced_when_it_lacks_a_field_of_the_rules() {
     let folder = Folder::new();
     folder.succeed(&format!("{ADD} --write"));
     let filter = fs::read(folder.path("latchkey_plugin.wasm")).unwrap();
@@ -530,6 +576,16 @@ fn a_filter_in_use_is_replaced_only_when_it_lacks_a_field_of_the_rules() {
     folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
     assert_eq!(loaded_filter(&folder), "latchkey_plugin.wasm");
     folder.succeed("--into envoy.yaml --once-per body:order --write");
+    assert_eq!(loaded_filter(&folder), VERSIONED_FILTER);
+}
+
+#[test]
+fn a_filter_in_use_is_replaced_when_the_servers_would_refuse_it() {
+    let folder = Folder::new();
+    folder.succeed(&format!("{ADD} --write"));
+    fs::write(folder.path("latchkey_plugin.wasm"), "another build").unwrap();
+    let notes = folder.succeed(&format!("{ADD} --path /v1/refunds --write")).stderr;
+    assert!(notes.contains("is too old for this version's servers"), "{notes}");
     assert_eq!(loaded_filter(&folder), VERSIONED_FILTER);
 }
 
@@ -544,24 +600,24 @@ fn a_link_in_the_filters_place_stays_and_a_pipe_gets_a_warning() {
 }
 
 #[test]
-fn a_script_that_names_an_earlier_releases_filter_gets_a_filter_unless_that_file_exists() {
-    const EARLIER: &str = "latchkey_plugin-0.7.0.wasm";
+fn a_script_that_names_another_releases_filter_gets_a_filter_unless_that_file_exists() {
+    const OTHER: &str = "latchkey_plugin-99.0.0.wasm";
     for (flags, output) in [("--files .", "envoy.yaml"), (&format!("{ADD} --write"), "output")] {
         let run_in = |folder: &Folder| {
             let output = File::create(folder.path(output)).unwrap();
-            let run = run(folder.command(&format!("{flags} --filter {EARLIER}")).stdout(output));
+            let run = run(folder.command(&format!("{flags} --filter {OTHER}")).stdout(output));
             assert_eq!(run.code, Some(0), "{}", run.stderr);
-            assert_eq!(loaded_filter(folder), EARLIER);
+            assert_eq!(loaded_filter(folder), OTHER);
             run.stderr
         };
         let empty = Folder::new();
         assert!(run_in(&empty).contains("despite its name"));
 
         let going_back = Folder::new();
-        let older = [fs::read(empty.path(EARLIER)).unwrap(), b"older".to_vec()].concat();
-        fs::write(going_back.path(EARLIER), &older).unwrap();
+        let older = [fs::read(empty.path(OTHER)).unwrap(), b"older".to_vec()].concat();
+        fs::write(going_back.path(OTHER), &older).unwrap();
         assert!(!run_in(&going_back).contains("despite its name"));
-        assert!(fs::read(going_back.path(EARLIER)).unwrap() == older, "the file was replaced");
+        assert!(fs::read(going_back.path(OTHER)).unwrap() == older, "the file was replaced");
     }
 }
 
@@ -586,7 +642,7 @@ fn sentences_about_payments(text: &str) -> Vec<&str> {
 
     let mut sentences = Vec::new();
     for sentence in text.lines().flat_map(|line| line.split(". ")) {
-        // `--pay` is a released flag of `ask-test`.
+        // `--pay` is a flag of `ask-test`.
         let words = sentence.split(' ').filter(|word| *word != "--pay");
         let mut words = words.flat_map(|word| word.split(|letter: char| !letter.is_alphabetic()));
         if !sentence.contains("once_per") && words.any(is_about_payments) {

@@ -140,7 +140,6 @@ fn compare_versions(report: &mut Report<'_>) {
     settings::check(report);
     client_header::check(report);
     clients::check_realms(report);
-    rule::servers_first(report);
 
     let Moves { of_rules, newly_guarded } = requests::moves(report);
     for moved in of_rules {

@@ -3,7 +3,7 @@
 //!
 //! A `Move` is one such group of requests. Its `from` and `to` have the indexes of the rules.
 
-use latchkey_core::config::{Config, MissingClient, Previous, Rule, RuleMode};
+use latchkey_core::config::{MissingClient, Previous, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
 
 use super::naming::Loss;
@@ -68,42 +68,6 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
                            configurations to `--envoy` and `--against`";
             change.add(Lint::KeysRefused, "rules", what, instead);
         }
-    }
-}
-
-/// Notes the first rule that older servers refuse, unless the old rules needed such new servers
-/// too.
-pub(super) fn servers_first(report: &mut Report<'_>) {
-    // Releases compare as texts, and `None`, for rules that every server accepts, sorts first.
-    let newest = |config: &Config| config.rules.iter().filter_map(last_refusing_release).max();
-    let before = newest(&report.old.config);
-    let after = newest(&report.new.config);
-    if after <= before {
-        return;
-    }
-
-    let rules = &report.new.config.rules;
-    if let Some(release) = after
-        && let Some(index) = rules.iter().position(|rule| last_refusing_release(rule) == after)
-    {
-        let what = format!("the rule `{}` needs servers after {release}", rules[index].name);
-        report.add(
-            Lint::ServersFirst,
-            &format!("rules[{index}]"),
-            what,
-            "upgrade all servers first",
-        );
-    }
-}
-
-/// The newest release whose servers refuse this rule.
-fn last_refusing_release(rule: &Rule) -> Option<&'static str> {
-    if rule.cooldown_s != 0 {
-        Some("0.6.0")
-    } else if rule.key.is_session || rule.statuses.redefines_success() {
-        Some("0.5.0")
-    } else {
-        None
     }
 }
 

@@ -20,7 +20,7 @@ const WINDOW_DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
 pub(crate) const BUFFER: &str = "per_connection_buffer_limit_bytes";
 const WINDOW: &str = "initial_stream_window_size";
 
-/// Routes and virtual hosts can raise every limit with these fields. The second is deprecated.
+/// Routes and virtual hosts can raise every limit with these fields. The first supersedes the second.
 pub(crate) const ROUTE_BUFFERS: [&str; 2] =
     ["request_body_buffer_limit", "per_request_buffer_limit_bytes"];
 

@@ -16,7 +16,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     };
     for rule in &case.config.rules {
         for route in case.routes(rule) {
-            // Envoy still reads the deprecated field `cors`.
+            // Envoy still reads the superseded field `cors`.
             if let Some(policy) =
                 route.per_filter(filter.name()).or_else(|| route.inherited("cors"))
             {

@@ -8,8 +8,6 @@ use super::reach::Reach;
 use crate::edit::{Change, path_of_name};
 use crate::node::Node;
 use crate::read::{Gateway, HTTP_2, HTTP_3, NOT_INTERNAL, Route, http_options, protocol};
-use crate::removal;
-use crate::source::Source;
 
 const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
@@ -18,9 +16,6 @@ const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
 const IDLE: &str = "1s";
 /// How the output names that setting. It has the value, because all requests of the cluster get it.
 const IDLE_SETTING: &str = "idle_timeout: 1s";
-
-/// What releases up to 0.7.0 wrote.
-const EARLIER_IDLE: &str = "4s";
 
 /// Envoy ignores these fields of a cluster once it has [`OPTIONS`].
 const OLDER_OPTIONS: [&str; 5] = [
@@ -65,32 +60,6 @@ fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
         ),
     }
     plan.adjusted.insert(IDLE_SETTING);
-}
-
-/// Shortens the idle timeouts that an earlier release wrote. To tell them from the user's own, this
-/// tries `--remove` in memory: a timeout that survives is the user's.
-pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan: &mut Plan) {
-    let earlier = |cluster: &Node<'_>| {
-        let timeout = http_options(cluster).unwrap_or_else(|| cluster.clone()).at(IDLE_TIMEOUT)?;
-        (timeout.value() == EARLIER_IDLE).then(|| timeout.path().to_owned())
-    };
-    if gateway.clusters().iter().find_map(earlier).is_none() {
-        return;
-    }
-
-    let Ok(removed) = removal::remove(source, None) else { return };
-    let own = Gateway::new(&source.file().name, &removed.source.yaml);
-    for cluster in gateway.clusters() {
-        let name = cluster.text("name").unwrap_or_default();
-        let is_ours = own.cluster(name).is_some_and(|own| earlier(own).is_none());
-        if let Some(path) = earlier(cluster)
-            && is_ours
-        {
-            plan.change(Change::set(path, IDLE));
-            plan.adjusted.insert(IDLE_SETTING);
-            plan.gains.insert("an idle timeout below gunicorn's keep-alive timeout");
-        }
-    }
 }
 
 /// Gives each health check an `initial_jitter`.

@@ -88,10 +88,10 @@ fn raise_route_buffer(route: &Route<'_>, listener_bytes: u64, held_bytes: u64, p
         return;
     }
 
-    let [current, deprecated] = ROUTE_BUFFERS;
-    let has_only_deprecated =
-        route.node.get(current).is_none() && route.node.get(deprecated).is_some();
-    let field = if has_only_deprecated { deprecated } else { current };
+    let [current, superseded] = ROUTE_BUFFERS;
+    let has_only_superseded =
+        route.node.get(current).is_none() && route.node.get(superseded).is_some();
+    let field = if has_only_superseded { superseded } else { current };
     let comment = "Latchkey holds a guarded body until its key is claimed. This needs Envoy 1.37.";
     plan.change(Change::set(route.node.path_of(field), 2 * held_bytes).with_comment(comment));
     plan.note_limit(field, old_bytes, format!("{} on guarded routes", 2 * held_bytes));

@@ -60,7 +60,6 @@ pub(super) fn plan<'a>(
     }
 
     clusters::remove_unused_filters(gateway, &mut plan);
-    clusters::update_idle_timeouts(gateway, source, &mut plan);
     clusters::delay_health_checks(gateway, &mut plan);
     resources::plan(gateway, request, &kept, &mut plan)?;
     Ok(plan)

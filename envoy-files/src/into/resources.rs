@@ -135,8 +135,8 @@ fn add_empty_module(bootstrap: &Node<'_>, plan: &mut Plan) -> Result<(), InputEr
     Ok(())
 }
 
-/// Puts `listener` into the list that has the client's listener. Releases up to 0.8.0 always used
-/// the bootstrap.
+/// Puts `listener` into the list that has the client's listener. If the user has moved the client's
+/// listener, such as from the bootstrap to LDS, the internal listener moves too.
 fn put_listener(gateway: &Gateway<'_>, listener: &InternalListener, plan: &mut Plan) {
     let list = listener.discovered_in.as_deref().unwrap_or(LISTENERS);
     let mut value = listener.value.clone();

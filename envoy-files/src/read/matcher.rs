@@ -347,10 +347,10 @@ fn header_pattern(header: &Node<'_>, ignores_case: bool) -> Option<String> {
 }
 
 /// The text with which a `HeaderMatcher` compares: `field` of its `string_match`, or else its own
-/// `deprecated_field`. `None` if the text is empty or has a placeholder.
-fn header_operand<'a>(header: &Node<'a>, field: &str, deprecated_field: &str) -> Option<&'a str> {
+/// `superseded_field`. `None` if the text is empty or has a placeholder.
+fn header_operand<'a>(header: &Node<'a>, field: &str, superseded_field: &str) -> Option<&'a str> {
     let text =
-        header.text(&format!("string_match.{field}")).or_else(|| header.text(deprecated_field));
+        header.text(&format!("string_match.{field}")).or_else(|| header.text(superseded_field));
     text.filter(|value| !value.is_empty() && !has_placeholder(value))
 }
 

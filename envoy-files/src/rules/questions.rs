@@ -26,11 +26,4 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
         let instead = r#"`"on_ambiguous": "reexecute"` for webhooks, or `"open_to_strangers": false` if an earlier filter authenticates them"#;
         found.add(Lint::AskOpenToStrangers, place(".on_ambiguous"), what, instead);
     }
-
-    // An outdated server also counts an attempt that the service reports as not done. The key is
-    // then out of attempts, and needs an operator.
-    if rule.terms.attempts_max == 1 {
-        let what = format!("the rule `{name}` asks your service, and allows only one attempt");
-        found.add(Lint::AskWithOneAttempt, place(".retry.attempts_max"), what, "2 or more");
-    }
 }

@@ -7,9 +7,6 @@ use crate::InputError;
 /// Hub.
 const NO_REGISTRY: &str = "registry.invalid";
 
-/// The default up to 0.6.0, which users may have copied into their commands.
-const OLD_DEFAULT: &str = "ghcr.io/latchkey/filter";
-
 const REGISTRY: &str = match option_env!("LATCHKEY_BUILD_REGISTRY") {
     Some(registry) if !registry.is_empty() => registry,
     _ => NO_REGISTRY,
@@ -45,24 +42,16 @@ pub(super) fn is_placeholder(image: &str) -> bool {
 /// Users apply the manifests for a running Envoy without editing them, so a placeholder is an error
 /// there.
 pub(super) fn check(image: &str, is_for_running_envoy: bool) -> Result<Option<String>, InputError> {
-    if is_placeholder(image) {
-        if is_for_running_envoy {
-            let reason = format!("no image is named, so guarded requests would fail. {REMEDY}");
-            return Err(InputError::whole("--filter", reason));
-        }
-        return Ok(Some(format!(
-            "warning: do not apply these manifests yet. {image} is a placeholder that cannot be \
-             pulled, so guarded requests would fail. {REMEDY}"
-        )));
-    }
-
-    // If this program was built with that registry, its builder has chosen it, so do not warn.
-    let is_foreign = image.starts_with(OLD_DEFAULT) && !IMAGE.starts_with(OLD_DEFAULT);
-    if !is_foreign {
+    if !is_placeholder(image) {
         return Ok(None);
     }
+
+    if is_for_running_envoy {
+        let reason = format!("no image is named, so guarded requests would fail. {REMEDY}");
+        return Err(InputError::whole("--filter", reason));
+    }
     Ok(Some(format!(
-        "warning: this project does not own {OLD_DEFAULT}. Whoever does would get your secrets. \
-         {REMEDY}"
+        "warning: do not apply these manifests yet. {image} is a placeholder that cannot be \
+         pulled, so guarded requests would fail. {REMEDY}"
     )))
 }

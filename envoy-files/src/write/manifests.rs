@@ -92,8 +92,6 @@ struct TemplateValues<'a> {
     unguarded_methods: Vec<&'static str>,
     /// Whether the internal listener must tell the filter which host the service has got.
     needs_hosts: bool,
-    /// A note about a protection that earlier releases printed, and this one does not.
-    dropped: Option<&'static str>,
     surroundings: Surroundings,
 }
 
@@ -105,28 +103,8 @@ const SIDECAR_REPLACES: &str = "only one Sidecar applies to a pod. If the pod, i
                                 the mesh has one, copy its `egress` and `outboundTrafficPolicy` \
                                 into the printed one, or the pod loses these limits";
 
-const SIDECAR_ASSUMED: &str = "the Sidecar and the patch of the service's cluster are only for a \
-                               filter that calls directly, as that of 0.5.0 does. They assume \
-                               HTTP/1. For a new installation, pass --envoy, which leaves them \
-                               out";
-
-/// A note about the security policy that the manifests had up to 0.4.0, if this output replaces
-/// such a file. A tool that deletes whatever has left a file would unprotect the service.
-const fn dropped_protection(values: &Manifests) -> Option<&'static str> {
-    match (values.platform, values.stage) {
-        (Platform::EnvoyGateway, None) => Some(
-            "these manifests have no SecurityPolicy, unlike those up to 0.4.0. If the \
-             SecurityPolicy `latchkey` guards your routes, keep it until one of your own replaces \
-             it. The default rule knows clients by a token, and no longer by x-client-id",
-        ),
-        (Platform::IstioSidecar, None) => Some(
-            "these manifests have no PeerAuthentication, unlike those up to 0.4.0. If the \
-             PeerAuthentication `latchkey` guards your service, keep it until one of your own \
-             replaces it",
-        ),
-        (Platform::IstioGateway | Platform::IstioGatewayApi, _) | (_, Some(_)) => None,
-    }
-}
+const SIDECAR_ASSUMED: &str = "the Sidecar and the patch of the service's cluster assume HTTP/1. \
+                               To read the protocol from your Envoy, pass --envoy";
 
 /// An environment variable of Envoy's container, and its key in the filter's Secret.
 #[derive(Serialize)]
@@ -167,7 +145,6 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Outpu
     };
 
     let mut notes = plan.notes;
-    notes.extend(dropped_protection(values).map(str::to_owned));
     if !plan.refusals.all().is_empty() {
         return Ok(Output::generated(String::new(), &plan.refusals, &notes));
     }
@@ -241,7 +218,6 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
         unguarded_methods: unguarded_methods(&config),
         needs_hosts: config.rules.iter().any(|rule| rule.statuses.needs_hosts()),
         path_words: if site.mesh.routes_name_rules { None } else { path_words(&config) },
-        dropped: dropped_protection(values),
         surroundings,
     };
 
@@ -300,8 +276,9 @@ fn assume(values: &Manifests, rules: &Document, config: &Config) -> Result<dump:
     site.enable_assumed_routes();
 
     let mut notes = Vec::new();
-    // A rule that leaves the mode to us called directly up to 0.5.0, and that filter may still run.
-    if platform == Platform::IstioSidecar && config.rules.iter().any(is_direct) {
+    // A rule that leaves the mode to us gets the internal listener.
+    let asks_for_direct = |rule: &Rule| is_direct(rule) && !rule.has_default_execute;
+    if platform == Platform::IstioSidecar && config.rules.iter().any(asks_for_direct) {
         site.mesh.inbound = Some(Inbound::assumed());
         notes.push(SIDECAR_ASSUMED.to_owned());
     }

@@ -5,8 +5,6 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
-use crate::endpoint::deprecated::{PlatformError, RouteNameError, StageError, TargetError};
-
 /// A control plane that configures Envoy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Platform {
@@ -21,7 +19,7 @@ pub enum Platform {
 }
 
 impl FromStr for Platform {
-    type Err = PlatformError;
+    type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
@@ -29,7 +27,7 @@ impl FromStr for Platform {
             "istio-gateway" => Ok(Self::IstioGateway),
             "istio-gateway-api" => Ok(Self::IstioGatewayApi),
             "istio-sidecar" => Ok(Self::IstioSidecar),
-            _ => Err(PlatformError),
+            _ => Err("use envoy-gateway, istio-gateway, istio-gateway-api or istio-sidecar"),
         }
     }
 }
@@ -82,7 +80,7 @@ pub struct Target {
 }
 
 impl FromStr for Target {
-    type Err = TargetError;
+    type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text.split('/').collect::<Vec<_>>()[..] {
@@ -93,7 +91,7 @@ impl FromStr for Target {
                     [namespace, workload, listener].map(str::to_owned);
                 Ok(Self { namespace, workload, listener })
             }
-            _ => Err(TargetError),
+            _ => Err("write three names, as default/eg/http or istio-ingress/ingress/80"),
         }
     }
 }
@@ -118,11 +116,13 @@ impl RouteName {
 }
 
 impl FromStr for RouteName {
-    type Err = RouteNameError;
+    type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let names = text.split_once('/').filter(|(space, name)| is_name(space) && is_name(name));
-        names.map(|(namespace, name)| Self::http(namespace, name)).ok_or(RouteNameError)
+        names
+            .map(|(namespace, name)| Self::http(namespace, name))
+            .ok_or("write the namespace and the name of an HTTPRoute, as default/payments")
     }
 }
 
@@ -136,13 +136,13 @@ pub enum Stage {
 }
 
 impl FromStr for Stage {
-    type Err = StageError;
+    type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "1" => Ok(Self::Prepare),
             "2" => Ok(Self::Switch),
-            _ => Err(StageError),
+            _ => Err("use 1 to prepare the Envoys, and then 2 to switch the filter on"),
         }
     }
 }

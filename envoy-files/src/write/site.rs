@@ -71,9 +71,9 @@ pub(super) struct Inbound {
     pub(super) protocol: &'static str,
     /// Each field of its HTTP options, with its value as JSON.
     pub(super) options: Vec<(String, String)>,
-    /// Whether it has the `Sidecar` of 0.5.0, which sets an idle timeout. Any change of it would
-    /// replace the cluster.
-    pub(super) is_from_0_5_0: bool,
+    /// Whether the settings come from [`Self::assumed`], whose `Sidecar` sets an idle timeout.
+    /// Manifests from a later dump repeat them, because any change would replace the cluster.
+    pub(super) is_assumed: bool,
 }
 
 /// A listener that gets the filter, with the limits that it has now.
@@ -243,13 +243,13 @@ impl Site {
 }
 
 impl Inbound {
-    /// The settings that the manifests of 0.5.0 gave each sidecar.
+    /// The settings for manifests that are printed without a dump.
     pub(super) fn assumed() -> Self {
         let options = [
             ("common_http_protocol_options", "{ idle_timeout: 4s }"),
             ("explicit_http_config", "{ http_protocol_options: {} }"),
         ];
         let options = options.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        Self { protocol: "HTTP", options, is_from_0_5_0: true }
+        Self { protocol: "HTTP", options, is_assumed: true }
     }
 }

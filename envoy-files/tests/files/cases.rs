@@ -48,10 +48,6 @@ const CASES: &[Case] = &[
         ask_briefly(rule);
         rule["open_to_strangers"] = json!(true);
     })),
-    ("ask-with-one-attempt", |it| it.rule(|rule| {
-        ask_briefly(rule);
-        rule["retry"]["attempts_max"] = json!(1);
-    })),
     ("order-numbers-guessable", |it| it.rule(|rule| {
         (rule["once_per"], rule["ttl_s"]) = (json!("body:order"), json!(86_400));
         (rule["client"], rule["open_to_strangers"]) = (json!({ "fixed": "shop" }), json!(false));
@@ -689,10 +685,10 @@ fn the_deployed_files_have_no_findings() {
 
 #[test]
 fn one_server_needs_no_health_check_and_plain_routes_no_redirect_marker() {
-    let mut older = Bootstrap::new();
-    remove(older.at("static_resources.clusters.1"), "health_checks");
-    older.mutations("response_mutations").as_array_mut().unwrap().truncate(2);
-    assert_eq!(older.ids(), [""; 0]);
+    let mut plain = Bootstrap::new();
+    remove(plain.at("static_resources.clusters.1"), "health_checks");
+    plain.mutations("response_mutations").as_array_mut().unwrap().truncate(2);
+    assert_eq!(plain.ids(), [""; 0]);
 }
 
 #[test]

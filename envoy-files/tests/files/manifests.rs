@@ -50,7 +50,7 @@ fn only_the_second_stage_has_the_filter_and_no_stage_has_authentication() {
         [&["EnvoyProxy", "EnvoyPatchPolicy"], &["EnvoyExtensionPolicy"]],
         [&["EnvoyFilter"], &["EnvoyFilter"]],
         [&["ConfigMap", "EnvoyFilter"], &["EnvoyFilter"]],
-        [&["Sidecar", "EnvoyFilter"], &["EnvoyFilter"]],
+        [&["EnvoyFilter"], &["EnvoyFilter"]],
     ];
     for ((platform, name), [first, second]) in PLATFORMS.into_iter().zip(expected) {
         let kinds = |stage| -> Vec<String> {
@@ -93,17 +93,6 @@ fn without_a_dump_each_named_route_gets_a_policy_that_cannot_replace_the_gateway
     assert_eq!(targets, [2, 1]);
     assert_eq!(policies[1]["metadata"]["namespace"], "bank");
     assert!(policies.iter().all(|it| it["spec"]["mergeType"] == "StrategicMerge"));
-}
-
-#[test]
-fn an_old_command_names_the_protection_that_it_no_longer_prints() {
-    for (platform, kind) in
-        [(Platform::EnvoyGateway, "SecurityPolicy"), (Platform::IstioSidecar, "PeerAuthentication")]
-    {
-        let printed = manifests(&values(platform), None);
-        let note = format!("these manifests have no {kind}");
-        assert!(printed.stdout.contains(&note) && printed.stderr.contains(&note), "{printed:?}");
-    }
 }
 
 #[test]
@@ -242,6 +231,13 @@ fn an_istio_pod_outlives_the_longest_execution() {
 }
 
 #[test]
+fn a_sidecar_that_asks_for_direct_calls_gets_a_patch_for_its_service() {
+    let config = CONFIG.replace(r#""header": "X-Tenant""#, r#""uri_san": true"#);
+    let printed = with(&config, &values(Platform::IstioSidecar)).stdout;
+    assert!(printed.contains("kind: Sidecar") && printed.contains("not_internal"), "{printed}");
+}
+
+#[test]
 fn a_sidecar_that_asks_for_the_internal_listener_leaves_its_service_alone() {
     let config = CONFIG.replace(r#""direct": true"#, r#""cluster": "inner""#);
     let config = config.replace(r#""header": "X-Tenant""#, r#""uri_san": true"#);
@@ -304,16 +300,12 @@ fn without_a_registry_the_image_cannot_be_pulled_and_a_warning_names_the_flag() 
 }
 
 #[test]
-fn a_named_image_gets_a_warning_only_if_it_is_the_old_default() {
+fn a_named_image_gets_no_warning() {
+    let image = "127.0.0.1:5000/filter:1";
     for (platform, name) in PLATFORMS {
-        for (image, warns) in
-            [("127.0.0.1:5000/filter:1", false), ("ghcr.io/latchkey/filter:0.6.0", true)]
-        {
-            let printed =
-                manifests(&Manifests { filter: image.to_owned(), ..values(platform) }, None);
-            assert!(printed.code == 0 && printed.stdout.contains(image), "{name}");
-            assert!(!printed.stdout.contains("cannot be pulled"), "{name}");
-            assert_eq!(printed.stderr.contains("--filter"), warns, "{}", printed.stderr);
-        }
+        let printed = manifests(&Manifests { filter: image.to_owned(), ..values(platform) }, None);
+        assert!(printed.code == 0 && printed.stdout.contains(image), "{name}");
+        assert!(!printed.stdout.contains("cannot be pulled"), "{name}");
+        assert!(!printed.stderr.contains("--filter"), "{}", printed.stderr);
     }
 }

@@ -1,6 +1,6 @@
 //! After `--into`, Envoy still finds its bad hosts, and its logs and counters still see guarded calls.
 
-use latchkey_envoy_files::{IntoRequest, into, remove};
+use latchkey_envoy_files::{IntoRequest, into};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{self, Bootstrap, document, http_options};
@@ -188,7 +188,7 @@ fn the_line_of_a_call_is_no_payment_in_any_format() {
 }
 
 #[test]
-fn a_listener_without_monitoring_gets_only_a_note() {
+fn monitoring_that_is_added_after_the_listener_gets_only_a_note() {
     let mut old = envoy();
     let clusters = json!([{ "name": "payments", "weight": 9 }, { "name": "canary", "weight": 0 }]);
     old.at("static_resources.clusters").as_array_mut().unwrap().push(json!({ "name": "canary" }));
@@ -226,18 +226,7 @@ fn every_health_check_gets_a_jitter_also_while_observing() {
 }
 
 #[test]
-fn only_the_idle_timeout_of_an_earlier_release_is_shortened() {
-    let new = guarded(&envoy()).0.to_string();
-    let earlier = new
-        .replace(r#"idle_timeout":"1s"#, r#"idle_timeout":"4s"#)
-        .replace(r#"idle_timeout\":\"1s"#, r#"idle_timeout\":\"4s"#);
-    let earlier = Bootstrap(serde_json::from_str(&earlier).unwrap());
-    assert_eq!(earlier.ids(), ["file-outdated"]);
-    let updated = fitted(&earlier, &IntoRequest::default()).0.to_string();
-    assert!(!updated.contains("4s"));
-    let removed = remove(&document("envoy.json", &updated), &[], None).unwrap();
-    assert_eq!(serde_json::from_str::<Value>(&removed.text).unwrap(), envoy().0);
-
+fn a_cluster_keeps_its_own_idle_timeout() {
     let mut own = envoy();
     http_options(&mut own, 0)["@type"] = json!("type.googleapis.com/HttpProtocolOptions");
     http_options(&mut own, 0)["common_http_protocol_options"] = json!({ "idle_timeout": "4s" });

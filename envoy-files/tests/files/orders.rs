@@ -12,8 +12,7 @@ const UNGUARDED: &str = "orders-unguarded";
 const NOT_COVERED: &str = "orders-not-covered";
 const ATTACHED: &str = "session-attached";
 const OVERLAP: &str = "sessions-overlap";
-const SERVERS: &str = "servers-first";
-pub(crate) const LINTS: [&str; 6] = [ATTACHED, REOPENED, UNGUARDED, NOT_COVERED, OVERLAP, SERVERS];
+pub(crate) const LINTS: [&str; 5] = [ATTACHED, REOPENED, UNGUARDED, NOT_COVERED, OVERLAP];
 
 const FORGOTTEN: &str = "keys-forgotten";
 const REMOVED: &str = "previous-removed";
@@ -58,14 +57,14 @@ const CHANGES: &[(&str, &str, &[&str])] = &[
     ("once_per: 'path:a', match: {}, paths: ['/{a}/pay']", "once_per: 'path:b', match: {path_regex: '/(?P<b>[^/]+)/pay(?:[.][^/.]+)?/?'}", &[]),
     ("once_per: 'path:a', match: {}, paths: ['/{a}/{b}']", "once_per: 'path:a', match: {}, paths: ['/{b}/{a}']", &[REOPENED]),
     ("once_per: 'path:a', match: {}, paths: ['/{a}/{b}']", "once_per: 'path:b', match: {}, paths: ['/{a}/{b}']", &[REOPENED]),
-    ("", "outcomes: {succeeded: [201]}", &[SERVERS]),
+    ("", "outcomes: {succeeded: [201]}", &[]),
     ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:a', name: b, fingerprint: {host: ignore}", &[]),
     ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:b'", &[OVERLAP]),
     ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:a', namespace: b", &[OVERLAP]),
     ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:a', mode: observe", &[OVERLAP]),
     ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:a', match: {path_exact: /pay}", &["unguarded-now"]),
     ("one_at_a_time: 'cookie:a'", "once_per: x-id", &[OVERLAP, NOT_COVERED]),
-    ("once_per: x-id", "one_at_a_time: 'cookie:a'", &["unguarded-now", UNGUARDED, SERVERS]),
+    ("once_per: x-id", "one_at_a_time: 'cookie:a'", &["unguarded-now", UNGUARDED]),
 ];
 
 #[test]

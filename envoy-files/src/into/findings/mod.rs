@@ -96,8 +96,7 @@ pub(crate) enum RulesCopy {
 }
 
 pub(crate) fn compare_rules(source: &Source, rules: &Document) -> RulesCopy {
-    // Both sides pass `--into`, so a field that an earlier release did not fill in is no
-    // difference.
+    // Both sides pass `--into`, so a field that `--into` fills in is no difference.
     let configs_with = |rules: Option<Document>| {
         let copy = source.clone();
         let (_, new) = fit(&copy, &copy, &IntoRequest { rules, ..IntoRequest::default() }).ok()?;

@@ -49,7 +49,7 @@ const RESPONSE_LIMITS: [(&str, u64); 2] =
 /// Envoy allows no larger limit for headers, in KiB.
 const HEADERS_MAX_KB: u64 = 8192;
 
-/// How `latchkey check` names the improvement over a listener of an earlier release.
+/// How `latchkey check` names the improvement if `--into` would regenerate a listener.
 pub(super) const GAIN: &str = "logs, counters and load balancing that work for guarded calls";
 
 /// How many different cookies new sessions can get.
@@ -117,8 +117,8 @@ impl Listener {
         Self::build(target, name, reaches, Monitoring::ByRules, loading)
     }
 
-    /// Generates the listener with this `level` of monitoring. A lower level gives the routes that
-    /// earlier releases wrote, so that `latchkey check` can recognise them.
+    /// Generates the listener with this `level` of monitoring. `latchkey check` uses the lower
+    /// levels to tell a listener that only lacks monitoring from one with the wrong routes.
     pub(super) fn build(
         target: &Target<'_>,
         name: &str,

@@ -20,9 +20,10 @@ use crate::read::Route;
 /// What a generated listener tells Envoy. Each level includes the one before it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::into) enum Monitoring {
-    /// Nothing, as up to 0.7.0.
+    /// Nothing. `--into` writes such routes for a file that has no logs, counters or outlier
+    /// detection. If the user adds these later, the listener is still safe.
     Off,
-    /// Logs and counters see each call, and a host fails after its route's timeout, as in 0.8.0.
+    /// Logs and counters see each call, and a host fails after its route's timeout.
     ByRoutes,
     /// A longer timeout that the user has given a rule replaces that of the route.
     ByRules,

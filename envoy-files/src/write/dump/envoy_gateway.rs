@@ -27,8 +27,8 @@ use crate::write::surroundings::{Surroundings, first_execute_cluster};
 const WITH_1_8: u64 = 38;
 const WITH_1_9: u64 = 39;
 
-/// The values in our `BackendTrafficPolicy`. A cluster keeps the 4 s that 0.7.0 wrote, because a
-/// change would replace the cluster, and cut direct calls.
+/// The values in our `BackendTrafficPolicy`. A new cluster gets the first. A cluster that has the
+/// second keeps it, because a change would replace the cluster, and cut direct calls.
 const IDLE_TIMEOUTS_S: [u64; 2] = [1, 4];
 const CONNECTIONS_MAX: u64 = 16_384;
 

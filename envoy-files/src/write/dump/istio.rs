@@ -224,7 +224,7 @@ fn missing_variable(gateway: &Gateway<'_>, site: &Site, config: &Config) -> Opti
     let listed = gateway.node_metadata(VARIABLES).and_then(|list| list.value().as_str());
     let pod_has = |name: &str| match listed {
         Some(all) => all.split(',').any(|variable| variable == name),
-        // Pods that were prepared by 0.5.0 have no list, but a filter that reads the variables.
+        // Without the list, a filter that runs in the pod proves that the pod has its variables.
         None => site.running.variables.contains(name),
     };
 
@@ -284,6 +284,6 @@ fn inbound_settings(question: &Question<'_>, cluster: &Node<'_>) -> Result<Inbou
     }
 
     let protocol = if protocol(cluster, HTTP_2).is_some() { "HTTP2" } else { "HTTP" };
-    let is_from_0_5_0 = is_patched && !cluster.value().to_string().contains(NOT_INTERNAL);
-    Ok(Inbound { protocol, options, is_from_0_5_0 })
+    let is_assumed = is_patched && !cluster.value().to_string().contains(NOT_INTERNAL);
+    Ok(Inbound { protocol, options, is_assumed })
 }

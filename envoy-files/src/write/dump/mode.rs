@@ -192,7 +192,8 @@ pub(super) fn direct_clusters<'a>(
 }
 
 /// Whether our manifests have patched this cluster to remove `x-envoy-internal`, which Envoy adds
-/// to direct calls. In a sidecar of 0.5.0, the filter for that is named `not_internal`.
+/// to direct calls. A sidecar's manifests that were printed without a dump name the filter for that
+/// `not_internal`.
 pub(super) fn is_patched(cluster: &Node<'_>) -> bool {
     let filters =
         http_options(cluster).map(|options| options.items("http_filters")).unwrap_or_default();

@@ -1,9 +1,8 @@
 //! Lets `latchkey envoy-config` pair a configuration with a build of the Wasm filter that is new
 //! enough for it.
 //!
-//! A filter rejects a field that it does not know, and then Envoy does not start. It is worse if it
-//! accepts the file: before 0.4.0, filters relied on Envoy to normalise paths, and new files do not
-//! ask for that. `/pay%6Dents` would then run on each retry.
+//! A filter *fits* if the servers accept it, and if it knows each field of the rules. Otherwise
+//! guarded requests would fail, or Envoy would not start.
 //!
 //! A running gateway may still need the old file. So the new filter gets a name with its version.
 
@@ -11,7 +10,6 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use latchkey_core::config::{Config, PathMatch, Rule};
 use latchkey_core::hex;
 use latchkey_envoy_files::Document;
 use serde_json::Value;
@@ -19,14 +17,9 @@ use sha2::{Digest as _, Sha256};
 
 use crate::embedded::{FILTER, FILTER_FILE};
 
-/// Every filter since 0.4.0 has this field, and no earlier release.
-const FIELD_OF_0_4: &str = "listening_max";
-
-/// Every filter that knows conditions, `{name}` and all parts has this field.
-const FIELD_OF_0_6: &str = "one_at_a_time";
-
-/// Every filter that knows `contains` has this field. Older filters have that word in other texts.
-const FIELD_OF_0_7: &str = "cooldown_s";
+/// A field of the protocol that came with the oldest filter that the servers accept. When the
+/// servers begin to require a newer filter, name a field that came with that filter.
+const PROTOCOL_FIELD: &str = "answered_by_us";
 
 /// Many times the size of a filter.
 const BYTES_MAX: u64 = 64 << 20;
@@ -36,9 +29,8 @@ const BYTES_MAX: u64 = 64 << 20;
 pub(super) enum Pairing {
     /// The configuration is new, so a file with one of our names must be this version's filter.
     New,
-    /// The user has chosen the filter for an existing configuration, for example to go back.
-    Chosen,
-    /// The configuration has worked with the filter so far.
+    /// The configuration loads the filter already, or the user has chosen it, for example to go
+    /// back. It stays if it fits.
     Existing,
 }
 
@@ -84,13 +76,12 @@ fn why_unfit(file: &Path, filter: &str, rules: &Document, pairing: Pairing) -> O
     if found == FILTER {
         return None;
     }
-    why_too_old(&found, rules, pairing)
+    why_too_old(&found, rules)
 }
 
 /// Why the WebAssembly bytes in `filter` are too old for the `rules`, as the end of a sentence.
 /// `None` if they seem to fit.
-fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<String> {
-    let config = Config::from_json(rules.text.as_bytes()).ok();
+fn why_too_old(filter: &[u8], rules: &Document) -> Option<String> {
     let rules: Value = serde_json::from_str(&rules.text).unwrap_or_default();
     let mut fields = Vec::new();
     collect_names(&rules, &mut fields);
@@ -98,45 +89,14 @@ fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<Stri
     // A filter has the names of its fields as plain text, for its error messages.
     let ours = String::from_utf8_lossy(FILTER);
     let theirs = String::from_utf8_lossy(filter);
+    if !theirs.contains(PROTOCOL_FIELD) {
+        return Some("is too old for this version's servers".to_owned());
+    }
+
     // `ours` must have the name too, since the user's own names, such as a header's, are in no
     // filter.
-    let lacks = |field: &&str| !theirs.contains(field) && ours.contains(field);
-
-    if pairing != Pairing::Existing && lacks(&FIELD_OF_0_4) {
-        return Some("is not a filter of version 0.4.0 or later".to_owned());
-    }
-
-    let needs_0_6 = has_words_of_0_6(&rules)
-        || config.is_some_and(|config| config.rules.iter().any(has_values_of_0_6));
-    let needs_0_7 = fields.contains(&"contains");
-    if (needs_0_6 && lacks(&FIELD_OF_0_6)) || (needs_0_7 && lacks(&FIELD_OF_0_7)) {
-        return Some("is too old for the parts or conditions in the rules".to_owned());
-    }
-
-    fields.into_iter().find(lacks).map(|field| format!("is too old for `{field}` in the rules"))
-}
-
-/// Whether the rules use a field or a kind of part that came with 0.6.0. Older filters have these
-/// words in other texts, so the caller searches the filter for [`FIELD_OF_0_6`] instead.
-fn has_words_of_0_6(value: &Value) -> bool {
-    match value {
-        Value::Object(fields) => fields.iter().any(|(name, field)| {
-            matches!(name.as_str(), "when" | "succeeded" | "pending" | "declined")
-                || has_words_of_0_6(field)
-        }),
-        Value::Array(items) => items.iter().any(has_words_of_0_6),
-        Value::String(text) => {
-            matches!(text.split_once(':'), Some(("header" | "cookie" | "path", _)))
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) => false,
-    }
-}
-
-/// Whether the rule has a path template such as `/carts/{cart}`, or redefines what a success is.
-fn has_values_of_0_6(rule: &Rule) -> bool {
-    let is_template =
-        |path: &PathMatch| matches!(path, PathMatch::Regex(regex) if regex.template().is_some());
-    rule.statuses.redefines_success() || rule.matches.paths.iter().any(is_template)
+    let unknown = fields.iter().find(|field| ours.contains(*field) && !theirs.contains(*field))?;
+    Some(format!("is too old for `{unknown}` in the rules"))
 }
 
 /// Whether this program writes its filter under the name `filter`.
@@ -200,29 +160,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_values_in_old_fields_need_a_new_filter() {
-        let older = String::from_utf8_lossy(FILTER).replace(FIELD_OF_0_6, "");
-        let is_too_old = |fields: &str| {
-            let mut rule: Value =
-                serde_json::from_str(&format!(r#"{{"paths": ["/"], {fields}}}"#)).unwrap();
-            rule["client"]["jwt_claim"] = "sub".into();
-            let text = format!(r#"{{"rules": [{rule}]}}"#);
-            Config::from_json(text.as_bytes()).unwrap();
-            let rules = Document { name: String::new(), text };
-            why_too_old(older.as_bytes(), &rules, Pairing::Existing).is_some()
-        };
-        assert!(!is_too_old(r#""once_per": "query:id", "outcomes": {"not_done": [302, 503]}"#));
-        for fields in [
-            r#""paths": ["/carts/{cart}"]"#,
-            r#""match": {"when": {"query:a": "b"}}"#,
-            r#""label": "header:x-order""#,
-            r#""fingerprint": {"headers": ["cookie:id"]}"#,
-            r#""outcomes": {"declined": []}"#,
-            r#""outcomes": {"retryable": [204]}"#,
-            r#""outcomes": {"not_done": [{"status": 503}]}"#,
-            r#""one_at_a_time": "body:cart""#,
-        ] {
-            assert!(is_too_old(fields), "{fields}");
-        }
+    fn a_filter_fits_only_if_it_knows_the_protocol() {
+        let rules = Document { name: String::new(), text: "{}".to_owned() };
+        assert_eq!(why_too_old(FILTER, &rules), None);
+
+        let too_old = String::from_utf8_lossy(FILTER).replace(PROTOCOL_FIELD, "");
+        assert!(why_too_old(too_old.as_bytes(), &rules).is_some());
     }
 }

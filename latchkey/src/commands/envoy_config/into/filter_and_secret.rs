@@ -26,13 +26,9 @@ pub(super) fn filter_replacement(
         return None;
     }
 
-    let pairing = if users_files.mentioned(&new.filter) {
-        Pairing::Existing
-    } else if arguments.filter.as_deref() == Some(FILTER_FILE) {
-        Pairing::Chosen
-    } else {
-        Pairing::New
-    };
+    let is_chosen = arguments.filter.as_deref() == Some(FILTER_FILE);
+    let is_existing = is_chosen || users_files.mentioned(&new.filter);
+    let pairing = if is_existing { Pairing::Existing } else { Pairing::New };
     let folder = output_folder(users_files, arguments).unwrap_or_else(|| users_files.folder());
     pairing::replacement(&folder, &new.filter, &new.rules, pairing)
 }

@@ -12,7 +12,6 @@ pub(super) use self::arguments::IntoArguments;
 use self::users_files::UsersFiles;
 use super::EnvoyConfigArguments;
 use crate::commands::shared::terminal;
-use crate::environment::{self, hide_from_git};
 use crate::output::print_aside;
 
 /// The exit code if Latchkey cannot be added safely.
@@ -162,8 +161,6 @@ fn finish(
         notes.push(format!("{name} is up to date"));
     } else if arguments.write {
         notes.extend(files.write()?);
-        // Earlier releases did not list this file.
-        hide_from_git(&main.path.with_file_name(environment::FILE));
         notes.push(format!("next, {next}"));
     } else if main.path.is_file() {
         notes.push(format!("{name} is unchanged. To change it, run this with --write"));
