@@ -3,7 +3,7 @@
 #[expect(dead_code, reason = "these pages have no table with markers")]
 #[path = "../../tests/src/manual/generated.rs"]
 mod generated;
-#[expect(dead_code, reason = "the manual leaves out deprecated settings")]
+#[expect(dead_code, reason = "the manual leaves out removed settings")]
 #[path = "../src/config/table.rs"]
 mod settings;
 

@@ -16,7 +16,6 @@
 #![forbid(unsafe_code)]
 
 mod call;
-mod deprecated;
 mod gateway;
 pub mod har;
 mod names;

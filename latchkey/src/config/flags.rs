@@ -76,8 +76,9 @@ fn heading(name: &str) -> Option<&'static str> {
 
 fn argument(Row { name, kind, default, help, .. }: Row) -> Arg {
     let default = if default.is_empty() { String::new() } else { format!(" [default: {default}]") };
+    let is_removed = table::REMOVED.iter().any(|row| row.name == name);
     let argument = Arg::new(name).long(name.replace('_', "-"));
-    let argument = argument.help(format!("{help}{default}")).hide(help.is_empty());
+    let argument = argument.help(format!("{help}{default}")).hide(is_removed);
     match kind {
         Kind::Boolean => {
             argument.value_name("BOOLEAN").num_args(0..=1).default_missing_value("true")

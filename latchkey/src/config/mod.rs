@@ -14,8 +14,6 @@ use latchkey_state::endpoint::Tokens;
 use latchkey_admin_api::{AdminSettings, GatewaySecrets, WebhookSettings};
 
 mod data_dir;
-mod deprecated;
-mod deprecated_modules;
 mod flags;
 pub(crate) mod prepared;
 mod secrets;
@@ -77,9 +75,6 @@ pub struct Config {
     pub store_must_exist: bool,
     /// The store that `latchkey init` has prepared. The server starts on no other.
     pub prepared: Option<Prepared>,
-    /// Where the server saves the time of the prepared store's last write. Programs for 0.7.0 read
-    /// this field. The server itself takes the path from `prepared`.
-    pub stamp_file: Option<PathBuf>,
     /// The tokens of filters.
     pub tokens: Tokens,
     /// The file that they are from.
@@ -160,10 +155,9 @@ pub fn resolve(
         webhooks,
         audit_retention: audit_retention(&settings)?,
         statistics: settings.get(table::STATISTICS).parse(value::boolean)?,
-        store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
+        store: store(&settings, variables)?,
         store_wait: settings.get(table::STORE_WAIT_S).parse(value::seconds(0..=3600))?,
         store_must_exist: must_exist(&settings, variables)? || prepared.is_some(),
-        stamp_file: prepared.as_ref().map(Prepared::stamp_file),
         prepared,
         tokens,
         token_file: settings.get(table::TOKEN_FILE).parse_if_set(value::path)?,
@@ -204,9 +198,8 @@ fn check_gateway_authentication(
 }
 
 fn logs(settings: &Settings) -> Result<Logs, ConfigError> {
-    let filter = settings.get(table::LOG).parse(value::log_filter)?;
     Ok(Logs {
-        filter: deprecated_modules::with_new_modules(&filter),
+        filter: settings.get(table::LOG).parse(value::log_filter)?,
         json: settings.get(table::LOG_FORMAT).parse(value::is_json)?,
         json_output: settings.get(table::OUTPUT_FORMAT).parse(value::is_json_or_auto)?,
     })

@@ -17,7 +17,7 @@ use latchkey_core::hex;
 use latchkey_state::StoreUrl;
 use sha2::{Digest as _, Sha256};
 
-use super::{ConfigError, Flags, Variables, default_data_dir, deprecated, table};
+use super::{ConfigError, Flags, Variables, default_data_dir, table};
 use crate::environment;
 
 pub(crate) const SETTINGS_FILE: &str = "server.toml";
@@ -49,7 +49,8 @@ impl Prepared {
         Self::file_for(&self.settings)
     }
 
-    /// The lines for a store. 0.7.0 knows only `STORE`, which lacks options such as `schema`.
+    /// The lines for a store. `STORE` lacks options such as `schema`, and `URL` has them. A `URL`
+    /// counts only next to its `STORE`.
     pub(crate) fn lines(url: &StoreUrl, id: u64) -> String {
         format!("STORE={url}\nURL={}\nID={id:016x}\n", url.without_password())
     }
@@ -147,7 +148,7 @@ impl Prepared {
         // 0.7.0 wrote `STORE` without `URL`.
         let has_old_lines = self.all_values("STORE").count() > self.all_values("URL").count();
         if has_old_lines && !files.iter().any(|file| file.exists()) {
-            files.extend(deprecated::stamp_files_with_id(&self.data_dir, self.id));
+            files.extend(stamp_files_with_id(&self.data_dir, self.id));
         }
         files
     }
@@ -157,6 +158,25 @@ impl Prepared {
         let assignments = environment::assignments(&self.text);
         assignments.filter(move |(other, _)| *other == name).map(|(_, value)| value)
     }
+}
+
+/// All stamp files of the store `id` in `data_dir`. In a *stamp file*, a server saves the time of
+/// its store's last write.
+///
+/// An installation usually finds its own file by the `URL` in `server.store`, through a link in
+/// `data_dir`. 0.7.0 wrote neither, so any of these files may be this installation's.
+fn stamp_files_with_id(data_dir: &Path, id: u64) -> Vec<PathBuf> {
+    let Ok(entries) = data_dir.read_dir() else { return Vec::new() };
+    let prefix = format!("last-write-{id:016x}-");
+
+    let mut files = Vec::new();
+    for entry in entries.flatten() {
+        let file = entry.path();
+        if entry.file_name().to_string_lossy().starts_with(&prefix) && file.extension().is_none() {
+            files.push(file);
+        }
+    }
+    files
 }
 
 /// A broken link, or a file in a closed folder, is unreadable and not absent.

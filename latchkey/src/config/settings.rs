@@ -12,7 +12,7 @@ use toml::Spanned;
 use super::ConfigError;
 use super::flags::Flags;
 use super::prepared::{self, Prepared};
-use super::table::{self, DEPRECATED, Kind, Row, SETTINGS};
+use super::table::{self, Kind, REMOVED, Row, SETTINGS};
 
 /// Variables of the environment.
 pub type Variables = BTreeMap<String, String>;
@@ -41,7 +41,7 @@ fn is_unknown_variable(name: &str) -> bool {
 }
 
 pub(super) fn all_rows() -> impl Iterator<Item = Row> {
-    SETTINGS.iter().chain(DEPRECATED).copied()
+    SETTINGS.iter().chain(REMOVED).copied()
 }
 
 /// The settings that you have set. A flag overrides a variable, and a variable overrides the file.
@@ -92,6 +92,14 @@ impl Settings {
             } else if let Some(text) = variables.get(&variable(name)) {
                 let origin = Origin::Variable;
                 settings.set.insert(name, Setting { name, text: text.clone(), origin });
+            }
+        }
+
+        for Row { name, help, .. } in REMOVED {
+            if let Some(setting) = settings.set.get(name) {
+                return Err(
+                    setting.error(format!("this setting was removed, so delete it. {help}"))
+                );
             }
         }
         Ok(settings)

@@ -329,14 +329,16 @@ table! {
 }
 
 table! {
-    /// Settings of earlier versions, without help. The module `deprecated` applies them.
-    DEPRECATED;
+    /// Settings that are errors, with what to write instead. An unknown variable only gets a
+    /// warning, which is too little for a setting about durability.
+    REMOVED;
 
     SQLITE_SYNCHRONOUS = Row {
         name: "sqlite_synchronous",
         kind: Kind::Text("MODE"),
         default: "",
-        help: "",
+        help: "Put the mode into the URL in `store` instead, as in \
+               sqlite:/path/to/state.sqlite?synchronous=normal. The default is full.",
         example: "",
     };
 }

@@ -92,7 +92,6 @@ fn defaults_use_a_file_in_the_home_directory() {
         store_wait: 30s,
         store_must_exist: false,
         prepared: None,
-        stamp_file: None,
         tokens: Tokens(0),
         token_file: None,
         tls: None,
@@ -413,20 +412,25 @@ fn the_manual_explains_flags_and_variables() {
 }
 
 #[test]
-fn sqlite_synchronous_sets_the_option_of_the_url() {
-    let name = "sqlite_synchronous";
-    let url = "sqlite:/home/ada/.local/share/latchkey/state.sqlite?synchronous=normal";
-    for config in [
-        config(&[&flag(name), "normal"], &[], None),
-        config(&[], &[(&variable(name), "normal")], None),
-        config(&[], &[], Some("sqlite_synchronous = \"normal\"")),
-        config(&[&flag(name), "full", "--store", url], &[], None),
+fn sqlite_synchronous_is_an_error_that_says_what_to_write_instead() {
+    let url = "sqlite:/path/to/state.sqlite?synchronous=normal";
+    for (origin, message) in [
+        ("--sqlite-synchronous", error(&["--sqlite-synchronous", "normal"], &[], None)),
+        (
+            "LATCHKEY_SQLITE_SYNCHRONOUS",
+            error(&[], &[("LATCHKEY_SQLITE_SYNCHRONOUS", "full")], None),
+        ),
+        (
+            "/etc/latchkey.toml:1",
+            error(&["--store", url], &[], Some("sqlite_synchronous = 'full'")),
+        ),
     ] {
-        assert_eq!(config.unwrap().store, url.parse().unwrap());
+        assert!(message.starts_with(&format!("sqlite_synchronous (from {origin}): ")), "{message}");
+        assert!(message.contains("was removed") && message.contains(url), "{message}");
     }
-    let redis = config(&[&flag(name), "normal", "--store", "redis://127.0.0.1"], &[], None);
-    assert_eq!(redis.unwrap().store.scheme, "redis");
-    assert!(error(&[&flag(name), "off"], &[], None).contains("Write full or normal"));
+
+    let store = config(&["--store", url], &[], None).unwrap().store;
+    assert_eq!(store.option("synchronous"), Some("normal"));
 }
 
 /// `Debug` hides their values, so they have their own tests.

@@ -27,28 +27,6 @@ pub(super) struct Activity {
     state_reached_at: Option<u64>,
 }
 
-/// A filter up to 0.8.0 has no gauge for its reports. It repeats them each second, so they get
-/// through if a server answers its next heartbeat.
-#[derive(Default)]
-pub(super) struct Heartbeat {
-    /// `state_reached_at` when the last work had ended.
-    after_work: Option<u64>,
-}
-
-impl Heartbeat {
-    /// Whether the drain still has to wait for such a filter's heartbeat: from the end of its work
-    /// until a server has answered again. Always `false` for a newer filter.
-    pub(super) fn is_awaited(&mut self, activity: &Activity) -> bool {
-        if activity.workers_reporting.is_some() || !activity.unfinished().is_empty() {
-            self.after_work = None;
-            return false;
-        }
-
-        let Some(reached_at) = activity.state_reached_at else { return false };
-        reached_at <= *self.after_work.get_or_insert(reached_at)
-    }
-}
-
 impl Activity {
     pub(super) fn parse(statistics: &str) -> Self {
         let mut activity = Self::default();
@@ -83,7 +61,7 @@ impl Activity {
         !self.requests.is_empty()
             && self.executions.is_some()
             && self.late_answers.is_some()
-            && self.workers_reporting.or(self.state_reached_at).is_some()
+            && self.workers_reporting.is_some()
     }
 
     /// Whether the filter's last call to a server has failed.

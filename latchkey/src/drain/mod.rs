@@ -2,7 +2,7 @@
 //! filter tells a server a request's result.
 //!
 //! Envoy's image has no `latchkey`, so the hook in `deploy/kubernetes/gateway.yaml` takes the same
-//! steps in bash. Its pod always has today's filter, so the hook assumes that a missing gauge is
+//! steps in bash. Its pod always has the filter, so the hook assumes that a missing gauge is
 //! hidden by a `stats_matcher`.
 
 mod activity;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use tokio::time::{Instant, sleep};
 
-use self::activity::{Activity, GAUGES, Heartbeat};
+use self::activity::{Activity, GAUGES};
 pub(crate) use self::admin::EnvoyAdmin;
 use self::admin::{is_disconnected, is_refused};
 
@@ -124,14 +124,10 @@ impl Drain {
             format!("stats?filter={}%7Clatchkey_state_reached_at", GAUGES.replace('|', "%7C"));
         let mut busy_at = Instant::now();
         let mut shown = Vec::new();
-        let mut heartbeat = Heartbeat::default();
 
         loop {
             let activity = Activity::parse(&self.admin.get(&path).await?);
             let mut awaited = self.awaited(&activity, listeners);
-            if listeners == Listeners::Closed && heartbeat.is_awaited(&activity) {
-                awaited.push("reports that may not have reached a server".to_owned());
-            }
 
             if awaited.is_empty() {
                 if busy_at.elapsed() >= quiet_for {

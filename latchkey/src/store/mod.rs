@@ -3,7 +3,6 @@
 //! A store's *stamp* is the entry with its id and the time of its last write. `expected` is the id
 //! that `latchkey init` has saved on this machine, with the last stamp that a server has seen here.
 
-mod deprecated;
 pub(crate) mod stamp_file;
 
 use std::path::Path;
@@ -22,9 +21,6 @@ use self::stamp_file::StampFile;
 use crate::config::Config;
 use crate::text::time;
 use latchkey_admin_api::token_texts;
-
-#[allow(deprecated)]
-pub use deprecated::open;
 
 /// `latchkey up` hides this line of its server's log.
 pub(crate) const NEW_STORE_WARNING: &str = "store opened, and it is new. If you expected keys in \

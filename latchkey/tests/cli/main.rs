@@ -1,6 +1,5 @@
 //! The commands for operators, against a server with a SQLite store.
 
-mod deprecated;
 mod newer_server;
 mod night;
 mod orders;
@@ -173,10 +172,9 @@ fn keys_that_are_left_on_standard_input_are_an_error_and_nothing_changes() {
     let release = |names: &[&str], input: &str| {
         world.run_as(&world.operator, &[&["keys", "release"][..], names, &WHY].concat(), input)
     };
-    let old_flags = ["--namespace", "prod", "--client", CLIENT, "--key", "-"];
     for input in ["order-1\norder-2\norder-3\n", "order-1\r\n\r\norder-2"] {
         let shown = world.run_as(&world.operator, &["keys", "show", "-"], input);
-        for output in [release(&["-"], input), release(&old_flags, input), shown] {
+        for output in [release(&["-"], input), shown] {
             assert!(output.code(2).err.contains("each `-` reads one key"), "{input:?}");
         }
     }

@@ -22,7 +22,6 @@ use latchkey_api::keys::{Headline, KeyState, KeySummary};
 use latchkey_api::text::many;
 use latchkey_core::record::REST_US;
 
-use super::deprecated::Results;
 use super::find::{Selection, Which};
 use super::key_table::table;
 use super::{details, dry_run, find, groups};
@@ -353,7 +352,7 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
 /// Prints the result of each key.
 pub(super) fn report(results: &[Operated], as_json: bool) {
     if as_json {
-        let all = Results::new(results);
+        let all = BulkOperated { results: results.to_vec() };
         // It has only texts and numbers, so serialising cannot fail.
         print_json(&serde_json::to_string(&all).unwrap_or_default());
     } else if let [one] = results {

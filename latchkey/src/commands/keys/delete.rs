@@ -5,7 +5,6 @@ use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
 
 use super::change::{Overrides, Wanted, change_keys};
-use super::deprecated::{KeyFlags, NamespaceFlag};
 use super::filters::Filters;
 use super::find::Which;
 use crate::commands::shared::arguments::ChangeArguments;
@@ -15,16 +14,8 @@ use crate::commands::shared::failure::Failure;
 #[derive(Args, Debug)]
 pub struct DeleteArguments {
     /// The key, by one of its names as in `keys show`
-    #[arg(value_name = "KEY", required = true)]
-    pub key: Option<String>,
-
-    /// Flags of 0.1.0.
-    #[command(flatten)]
-    pub deprecated: KeyFlags,
-
-    /// A further flag of 0.1.0.
-    #[command(flatten)]
-    pub namespace: NamespaceFlag,
+    #[arg(value_name = "KEY")]
+    pub key: String,
 
     /// Only a key of this client; '' for anonymous clients
     #[arg(long, value_name = "NAME")]
@@ -44,12 +35,9 @@ pub struct DeleteArguments {
 }
 
 pub(super) fn run(arguments: &DeleteArguments) -> Result<(), Failure> {
-    let DeleteArguments { key, client, if_retryable, overrides, change, deprecated, namespace } =
-        arguments;
-    let namespace = namespace.namespace.clone();
-    let filters = Filters { client: client.clone(), namespace, ..Default::default() };
-    let which =
-        Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
+    let DeleteArguments { key, client, if_retryable, overrides, change } = arguments;
+    let filters = Filters { client: client.clone(), ..Default::default() };
+    let which = Which { keys: vec![key.clone()], filters };
 
     let force = false;
     let wanted =

@@ -40,7 +40,7 @@ pub(super) fn dry_run(
     }
     print_aside("Nothing was changed.\n");
 
-    let is_by_filters = which.keys.is_empty() && which.deprecated.client_key.is_none();
+    let is_by_filters = which.keys.is_empty();
     if is_by_filters && !keys.is_empty() {
         print_commands(&which.filters.query(), &keys, change, wanted);
     }

@@ -9,9 +9,8 @@ use latchkey_api::keys::list::{FindKeys, FoundKeys, KeyPage, KeyQuery, PAGE_MAX}
 use latchkey_api::keys::{KeyDetail, KeySummary, is_identity};
 use latchkey_api::problem::Code;
 
-use super::deprecated::KeyFlags;
 use super::filters::Filters;
-use super::{deprecated, key_table};
+use super::key_table;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::{ApiResponse, Client};
 use crate::commands::shared::terminal;
@@ -40,10 +39,6 @@ pub struct Which {
     /// upstream key, or a request id
     #[arg(id = "key", value_name = "KEY")]
     pub keys: Vec<String>,
-
-    /// Flags of 0.1.0.
-    #[command(flatten)]
-    pub deprecated: KeyFlags,
 
     /// Or stuck keys that match.
     #[command(flatten)]
@@ -171,18 +166,12 @@ pub(super) fn all(client: &Client, query: KeyQuery) -> Result<ApiResponse<KeyPag
 
 /// The keys of a change: those that are named, or else the stuck ones that match the filters.
 pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Failure> {
-    let Which { keys, filters, deprecated } = which;
-    let identity =
-        deprecated::identity(deprecated, filters.namespace.as_deref(), filters.client.as_deref())?;
-    let names: Vec<_> = keys.iter().chain(&identity).collect();
+    let Which { keys: names, filters } = which;
     if names.is_empty() {
         return stuck_keys(client, filters);
     }
 
-    let mut other_filters = Filters { client: None, ..filters.clone() };
-    if identity.is_some() {
-        other_filters.namespace = None;
-    }
+    let other_filters = Filters { client: None, ..filters.clone() };
     if other_filters != Filters::default() {
         let why = "Only --client can be combined with named keys. Nothing was changed.";
         return Err(Failure::Usage(why.to_owned()));
@@ -202,7 +191,7 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Fail
         }
     }
 
-    terminal::check_no_key_is_left(keys.iter().chain(&deprecated.client_key))?;
+    terminal::check_no_key_is_left(names)?;
     Ok(selection)
 }
 
@@ -210,17 +199,6 @@ fn stuck_keys(client: &Client, filters: &Filters) -> Result<Selection, Failure> 
     if *filters == Filters::default() {
         let why = "Name keys, or select stuck ones with --rule, --client, --cause, --gateway, \
                    --state, --older-than, --path or --since.";
-        return Err(Failure::Usage(why.to_owned()));
-    }
-
-    // In the first release's flags, these two are a key's name that lacks its `--key`.
-    let name = Filters {
-        namespace: filters.namespace.clone(),
-        client: filters.client.clone(),
-        ..Filters::default()
-    };
-    if filters.namespace.is_some() && *filters == name {
-        let why = "With --namespace, name a key with --key, or add a filter such as --rule.";
         return Err(Failure::Usage(why.to_owned()));
     }
 
@@ -239,7 +217,7 @@ pub(super) fn identity_of(
     of_client: Option<&str>,
 ) -> Result<String, Failure> {
     let filters = Filters { client: of_client.map(str::to_owned), ..Filters::default() };
-    let which = Which { keys: vec![name.to_owned()], filters, deprecated: KeyFlags::default() };
+    let which = Which { keys: vec![name.to_owned()], filters };
     let key = selected(client, &which)?.keys.pop();
     Ok(key.map(|key| key.identity).unwrap_or_default())
 }
@@ -260,7 +238,7 @@ pub(super) fn selected_or_asked_about(
     which: &Which,
 ) -> Result<Vec<KeySummary>, Failure> {
     let mut keys = selected(client, which)?.keys;
-    if which.keys.is_empty() && which.deprecated.client_key.is_none() {
+    if which.keys.is_empty() {
         let asked_about = KeyQuery { asking: Some(true), ..which.filters.query() };
         keys.extend(all(client, asked_about)?.body.keys);
     }

@@ -4,7 +4,6 @@ use clap::Args;
 use latchkey_api::keys::KeyState;
 use latchkey_api::keys::list::{KeyPage, KeyQuery, SortBy};
 
-use super::deprecated::ListFlags;
 use super::filters::{Filters, StatusFilter};
 use super::key_table::table;
 use super::{find, groups};
@@ -12,7 +11,6 @@ use crate::commands::shared::arguments::{Watched, named};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::{ApiResponse, Client};
 use crate::output::{print_aside, print_json};
-use crate::text;
 
 /// Keys per page, unless you say otherwise.
 const LIMIT: usize = 50;
@@ -64,10 +62,6 @@ pub struct ListArguments {
     #[arg(long)]
     pub wide: bool,
 
-    /// Flags of 0.1.0.
-    #[command(flatten)]
-    pub deprecated: ListFlags,
-
     /// The server, and the form of the output.
     #[command(flatten)]
     pub watched: Watched,
@@ -84,9 +78,6 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
         reverse: arguments.reverse.then_some(true),
         page: arguments.page,
         limit: arguments.limit,
-        age_min_s: arguments.deprecated.age_min_s.or(filters.age_min_s),
-        attempt_min: arguments.deprecated.attempt_min,
-        cursor: arguments.deprecated.cursor.clone(),
         ..filters
     };
 
@@ -109,12 +100,10 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
     }
     if arguments.filters.state == Some(KeyState::Completed) {
         print_aside("Completed keys are not listed. Find one with `latchkey keys show`.\n");
-    } else if arguments.deprecated.cursor.is_none() {
+    } else {
         let number = arguments.page.unwrap_or(1);
         let limit = arguments.limit.unwrap_or(LIMIT);
         print_aside(&more(&page, number, limit));
-    } else if let Some(next) = &page.next {
-        print_aside(&format!("More: --cursor {}\n", text::shown(next)));
     }
 
     if arguments.stuck && page.total > 1 && !arguments.watched.server.json {

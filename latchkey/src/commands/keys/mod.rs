@@ -7,7 +7,6 @@ mod approve;
 mod ask;
 mod change;
 mod delete;
-mod deprecated;
 mod details;
 mod dry_run;
 mod end_proposal;
@@ -79,7 +78,7 @@ pub enum KeysCommand {
     Keep(Box<keep::KeepArguments>),
 
     /// Delete a finished key or event; the next request with it runs as a new one
-    #[command(name = "delete", alias = "forget", after_long_help = SERVER_HELP)]
+    #[command(after_long_help = SERVER_HELP)]
     Delete(delete::DeleteArguments),
 
     /// Let an order be paid again, because its pending payment has failed

@@ -2,9 +2,8 @@
 
 use clap::Args;
 
-use super::deprecated::{KeyFlags, NamespaceFlag};
 use super::find::Lookup;
-use super::{deprecated, details, find};
+use super::{details, find};
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
@@ -16,16 +15,8 @@ use crate::output::{is_for_people, print, print_aside, print_json};
 pub struct ShowArguments {
     /// The label or the client's key, or a part of either, the first digits of an identity, the upstream key, a
     /// request id, or a client's name; - reads it from standard input
-    #[arg(value_name = "KEY", required = true)]
-    pub key: Option<String>,
-
-    /// Flags of 0.1.0.
-    #[command(flatten)]
-    pub deprecated: KeyFlags,
-
-    /// A further flag of 0.1.0.
-    #[command(flatten)]
-    pub namespace: NamespaceFlag,
+    #[arg(value_name = "KEY")]
+    pub key: String,
 
     /// Only keys of this client; '' for anonymous clients
     #[arg(long, value_name = "NAME")]
@@ -42,19 +33,15 @@ pub struct ShowArguments {
 
 pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.server)?;
-    let namespace = arguments.namespace.namespace.as_deref();
-    let identity =
-        deprecated::identity(&arguments.deprecated, namespace, arguments.client.as_deref())?;
-    let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
 
     // A server needs some seconds to store the id of a rejected request. A person gets to wait for
     // that. A script, even one that starts from a terminal, gets "not found" at once.
     let is_for_person = terminal::is_interactive() && is_for_people() && !arguments.server.json;
     let lookup = if is_for_person { Lookup::PartAndWait } else { Lookup::Part };
-    let response = find::detail_by(&client, &name, arguments.client.as_deref(), lookup)?;
+    let response = find::detail_by(&client, &arguments.key, arguments.client.as_deref(), lookup)?;
 
     // With `-`, further keys on standard input would be ignored in silence.
-    terminal::check_no_key_is_left(arguments.key.iter().chain(&arguments.deprecated.client_key))?;
+    terminal::check_no_key_is_left([&arguments.key])?;
 
     if arguments.server.json {
         print_json(&response.text);

@@ -4,7 +4,6 @@ use latchkey_admin_api::TokenError;
 use latchkey_api::problem::{Code, NO_SUCH_PAGE, UNUSABLE_TOKEN};
 use serde_json::Value;
 
-use super::deprecated;
 use crate::config::ConfigError;
 use crate::text;
 
@@ -76,7 +75,7 @@ impl Failure {
         let code = serde_json::from_value(Value::from(slug)).ok();
         let title = field("title").unwrap_or("Request failed");
         let request = field("request").unwrap_or_default();
-        let subcode = field("subcode").or_else(|| deprecated::subcode_of(detail));
+        let subcode = field("subcode");
 
         let remedy = code.and_then(|code| remedy(code, subcode));
         let remedy = remedy.map(|advice| format!(" {advice}")).unwrap_or_default();
@@ -161,13 +160,11 @@ mod tests {
     }
 
     #[test]
-    fn the_subcode_selects_the_advice_and_an_old_servers_sentence_stands_in_for_it() {
+    fn the_subcode_selects_the_advice() {
         for (code, subcode, detail, has_advice) in [
             ("unauthenticated", Some(UNUSABLE_TOKEN), "Any text.", false),
-            ("unauthenticated", None, "Run `latchkey token confirm`.", false),
             ("forbidden", None, "Any text.", true),
             ("not-found", Some(NO_SUCH_PAGE), "Any text.", true),
-            ("not-found", None, "No such page.", true),
             ("not-found", None, "No such key.", false),
         ] {
             let json = serde_json::json!({ "code": code, "subcode": subcode, "detail": detail });

@@ -4,7 +4,6 @@ pub(crate) mod address;
 pub(crate) mod arguments;
 pub(crate) mod certificates;
 pub(crate) mod csv;
-mod deprecated;
 pub(crate) mod failure;
 mod find_up;
 pub(crate) mod former_store;

@@ -49,10 +49,8 @@ class Gateway(Shop):
             assert client.connect_ex(("127.0.0.1", self.port)), "a drained Envoy takes new connections"
 
 
-def observing(hidden=None):
+def observing():
     with Gateway("observe") as gateway:
-        if hidden:
-            gateway.hide(hidden)
         gateway.restart_envoy()
         gateway.kill("first")
         with gateway.server.closed():
@@ -69,11 +67,6 @@ def observing(hidden=None):
         gateway.restart_envoy()
         with gateway.server.expecting():
             expect(gateway.pay("observed"), 409)
-
-
-def without_gauge_of_reports():
-    """Like a filter up to 0.8.0."""
-    observing(hidden="wasmcustom.latchkey_workers_reporting")
 
 
 def enforcing():
@@ -186,7 +179,7 @@ def without_gauges():
         gateway.run(f"drain --envoy 127.0.0.1:{gateway.server.server_port}", 3, "not Envoy's admin endpoint")
 
         whole = gateway.file.read_text()
-        for hidden in "wasmcustom", "http.":
+        for hidden in "wasmcustom", "wasmcustom.latchkey_workers_reporting", "http.":
             gateway.hide(hidden)
             gateway.restart_envoy()
             gateway.expect_unfinished("stats_matcher")

@@ -230,8 +230,3 @@ async fn a_move_keeps_the_decisions_of_a_copy_only_if_it_is_told_to() -> anyhow:
 async fn a_move_refills_a_copy_on_which_a_server_was_only_tried() -> anyhow::Result<()> {
     run("second_stores.py", "rehearsal").await
 }
-
-#[tokio::test]
-async fn a_drain_that_cannot_see_the_reports_waits_for_a_servers_answer() -> anyhow::Result<()> {
-    run("drain.py", "without_gauge_of_reports").await
-}
