@@ -105,16 +105,9 @@ pub enum OperatorCommand {
 
     /// Show request outcomes and open keys
     ///
-    /// At a terminal, the table has what clients got, as in `latchkey status`. A pipe gets the server's own sums:
-    ///
-    /// FIRST counts first attempts, and AGAIN counts retries that ran. REFUSED are retries that were held,
-    /// too early, out of attempts or over budget: `latchkey conflicts` has each reason. FAILURES ended
-    /// without a final result. UNKEYED had no key, and STATE could not reach Latchkey. UNKEYED
-    /// and STATE are not counted by rule.
-    ///
-    /// MISMATCHES counts reused keys. UPSTREAM ERRORS counts
-    /// errors of your service. Suspected duplicates are requests that may have run twice. CONFLICTS got 409, and
-    /// FOUND RUNNING also has the conflicts that waited. Its share is the conflict rate.
+    /// The table has what clients got, as in `latchkey status`. FOUND RUNNING counts the requests that found their
+    /// key running, whether they waited or got 409. Its share is the conflict rate. Suspected duplicates are requests
+    /// that may have run twice. --json also has the server's own sums, such as attempts and the latency of claims.
     #[command(after_long_help = SERVER_HELP)]
     Stats(statistics::StatsArguments),
 

@@ -25,23 +25,15 @@ pub(crate) fn print(text: &str) {
     }
 }
 
-/// A person at a terminal reads the manual's word. A pipe gets the word that scripts look for.
-pub(crate) fn word(for_people: &'static str, for_scripts: &'static str) -> &'static str {
-    if is_for_people() { for_people } else { for_scripts }
-}
-
-/// Whether the output goes to a terminal, and not to a script.
-pub(crate) fn is_for_people() -> bool {
+/// Whether standard output is a terminal. That may decide about waiting and about hints on standard
+/// error, but never about the words or columns of a result.
+pub(crate) fn is_terminal() -> bool {
     std::io::stdout().is_terminal()
 }
 
 /// The result of a change, in one word.
 pub(crate) fn outcome_word(outcome: OperationOutcome) -> &'static str {
-    if outcome == OperationOutcome::Forgotten {
-        word("deleted", outcome.name())
-    } else {
-        outcome.name()
-    }
+    if outcome == OperationOutcome::Forgotten { "deleted" } else { outcome.name() }
 }
 
 /// Prints a result for programs: one JSON text and a newline.

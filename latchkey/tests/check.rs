@@ -76,7 +76,7 @@ fn envoy_config_prints_a_configuration_without_findings() {
     std::fs::write(folder.path().join("envoy.yaml"), printed.stdout).unwrap();
     let checked = latchkey(&["check", "--envoy", "envoy.yaml"], folder.path());
     let report = String::from_utf8(checked.stdout).unwrap();
-    assert!(report.contains("payments (enforce, direct) for POST /payments*\n"), "{report}");
+    assert!(report.contains("payments guards POST /payments*\n"), "{report}");
     assert!(report.ends_with("\n0 errors, 0 warnings, 0 notes\n"), "{report}");
 }
 

@@ -20,11 +20,11 @@ use self::admin::{is_disconnected, is_refused};
 /// The longest time that load balancers and idle connections get to leave.
 const LEAVING_MAX: Duration = Duration::from_secs(60);
 
-/// Clients have left after this much silence. A filter up to 0.8.0 has no gauge for its reports,
-/// and sends its last counts within this time.
+/// Clients have left after this much silence. A shorter pause may only be the gap between two of
+/// their connections.
 const QUIET_WHILE_OPEN: Duration = Duration::from_secs(6);
 
-/// Such a filter sends its last observations within this time.
+/// One idle reading proves too little, because each worker updates its gauges on its own timer.
 const QUIET_WHEN_CLOSED: Duration = Duration::from_secs(2);
 
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -38,9 +38,9 @@ fn an_unknown_value_is_shown_as_text() {
     let (world, key) = (World::start(), identity("order-17"));
     world.hold_after("order-17", 503);
     for (command, known, newer, shown) in [
-        (&["keys", "list"][..], "held", "iced", "iced"),
+        (&["keys", "list"][..], "unknown", "doubted", "doubted"),
         (&["keys", "list", "--wide"], "error_status", "broken_cable", "broken_cable"),
-        (&["keys", "show", &key], "held", "iced", "iced"),
+        (&["keys", "show", &key], "held", "iced", "Upgrade the command line"),
         (&["keys", "show", &key], "claimed", "granted", "granted"),
         (&["keys", "show", &key], "still_working", "bank_holidays", "bank_holidays"),
         (&["audit"], "create_token", "rotate_token", "rotate_token"),

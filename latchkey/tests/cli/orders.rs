@@ -12,7 +12,7 @@ fn an_order_is_shown_decided_and_reopened_by_what_an_operator_knows() {
     let shown = world.run(&["keys", "show", "card-a"]).ok().out;
     let row = |key: &str| shown.lines().rfind(|line| line.contains(key)).unwrap().to_owned();
     assert!(shown.contains("This order may have been paid"), "{shown}");
-    assert!(row(&declined).contains("declined") && row(&stuck).ends_with(" current"), "{shown}");
+    assert!(row(&declined).contains("Declined") && row(&stuck).ends_with(" current"), "{shown}");
 
     for name in ["card-a", &declined] {
         assert!(change(&["release", name]).code(1).err.contains("earlier try"));
@@ -74,43 +74,34 @@ fn show_and_list_have_the_headline() {
 }
 
 #[test]
-fn the_headline_comes_first_at_a_terminal_and_is_the_last_row_in_a_pipe() {
+fn a_key_begins_with_its_headline_the_cause_and_the_next_step() {
     let world = World::start();
     world.hold("order-17");
-    let command = ["keys", "show", "order-17"];
-    let row_before_headline = |output: &str| {
-        let row = output.lines().take_while(|line| !line.starts_with("headline")).last().unwrap();
-        row.split_whitespace().next().unwrap().to_owned()
-    };
-    let shown = world.shown_at_terminal(&command);
+    let shown = world.run(&["keys", "show", "order-17"]).ok().out;
     for (row, name) in shown.lines().zip(["headline", "why", "next step"]) {
         assert!(row.starts_with(name), "{shown}");
     }
-    assert_eq!(row_before_headline(&world.run(&command).ok().out), "revision");
 }
 
 #[test]
-fn tables_have_the_headline_at_a_terminal_and_keep_their_columns_in_a_pipe() {
+fn tables_have_the_headline_at_a_terminal_and_in_a_pipe() {
     let world = World::start();
     world.try_order("card-a", 1, 402);
     world.try_order("card-b", 2, 201);
     world.hold("order-17");
     for (command, first_column, last_column, headline) in [
-        (&["keys", "list"][..], "IDENTITY", "WARNING", "Unknown"),
+        (&["keys", "list"][..], "IDENTITY", "NEXT STEP", "Unknown"),
         (&["keys", "show", "1001"], "TRY", "NOTE", "Declined"),
     ] {
-        let last_words = |output: &str| -> Vec<String> {
-            let rows = output.lines().skip_while(|line| !line.starts_with(first_column));
-            rows.map_while(|row| row.split_whitespace().next_back()).map(str::to_owned).collect()
-        };
-        let shown = world.shown_at_terminal(command);
-        let mut rows = shown.lines().skip_while(|line| !line.starts_with(first_column));
-        let column = rows.next().unwrap().find("HEADLINE").unwrap();
-        assert!(
-            rows.any(|row| row.chars().skip(column).collect::<String>().starts_with(headline)),
-            "{shown}"
-        );
-        assert_eq!(last_words(&world.run(command).ok().out)[0], last_column);
+        for shown in [world.shown_at_terminal(command), world.run(command).ok().out] {
+            let mut rows = shown.lines().skip_while(|line| !line.starts_with(first_column));
+            let head = rows.next().unwrap();
+            assert!(head.trim_end().ends_with(last_column), "{shown}");
+
+            let column = head.find("HEADLINE").unwrap();
+            let from_column = |row: &str| row.chars().skip(column).collect::<String>();
+            assert!(rows.any(|row| from_column(row).starts_with(headline)), "{shown}");
+        }
     }
 }
 

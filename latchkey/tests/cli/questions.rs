@@ -68,7 +68,7 @@ fn status_says_by_its_exit_code_whether_you_must_act_and_a_key_can_be_asked_abou
     let asked = world.run(&["keys", "ask", "--rule", "payments"]).ok();
     assert_eq!(asked.out, "Asking the service about 1 key now.\n");
     eventually("all is clear", || {
-        Some(world.run(&["status"])).filter(|it| it.out.starts_with("All clear"))
+        Some(world.run(&["status"])).filter(|it| it.out.starts_with("No problem seen"))
     })
     .ok();
     let asked = world.run(&["keys", "ask", &identity("order-1")]).code(1);

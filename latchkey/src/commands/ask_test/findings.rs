@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::output::word;
-
 /// Why the remaining checks do not run. It continues the words "No result, because".
 #[derive(Clone, Copy)]
 pub(super) struct Stop(pub(super) &'static str);
@@ -82,19 +80,13 @@ impl Check {
         match self {
             Self::Answer => "A question about a new key gets a valid answer",
             Self::Signature => "A question with a wrong or missing signature is rejected",
-            Self::AfterSuccess => word(
-                "A request is found right after its success",
-                "A payment is found right after its success",
-            ),
+            Self::AfterSuccess => "A request is found right after its success",
             Self::Response => "`done` has a valid response",
             Self::ClosedAttempt => "After `not_done`, that attempt is refused",
             Self::EarlierAttempt => "After `not_done`, an earlier attempt is refused",
             Self::LateQuestion => "After `not_done`, a late question does not reopen the attempt",
             Self::NextAttempt => "After `not_done`, the next attempt runs",
-            Self::Race => word(
-                "A running request never gets both `not_done` and a success",
-                "A running payment never gets both `not_done` and a success",
-            ),
+            Self::Race => "A running request never gets both `not_done` and a success",
         }
     }
 }

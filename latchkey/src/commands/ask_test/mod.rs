@@ -22,7 +22,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::shared::failure::Failure;
 use super::shared::terminal;
 use crate::config::{Flags, WEBHOOK_SECRET_VARIABLE, process_variables, resolve_webhooks, table};
-use crate::output::{print_aside, print_error, word};
+use crate::output::{print_aside, print_error};
 use checks::Checks;
 use findings::Stop;
 use report::Report;
@@ -163,14 +163,9 @@ fn webhook_settings(arguments: &AskTestArguments) -> Result<WebhookSettings, Fai
 fn plan(sample: &Sample, ask_url: &WebhookUrl, races: u32) -> String {
     let payments = checks::payments(races);
     let requests = checks::payment_requests_max(races);
-    let warning = word(
-        "This test sends REAL REQUESTS, and does not undo them.",
-        "This test makes REAL PAYMENTS, and does not refund them.",
-    );
-    let successes = word("Successes:", "Payments: ");
     let mut plan = format!(
-        "{warning}\n  \
-         {successes} {payments} if your service is right, in at most {requests} requests: {}\n  \
+        "This test sends REAL REQUESTS, and does not undo them.\n  \
+         Successes: {payments} if your service is right, in at most {requests} requests: {}\n  \
          Questions: about {}, and two a second while an answer is not final: {}\n",
         sample.target(),
         checks::questions(races),

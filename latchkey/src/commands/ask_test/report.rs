@@ -1,5 +1,5 @@
 //! Prints the result of `latchkey ask-test`: each check's verdict on the user's service, and the
-//! payments to refund.
+//! requests to undo.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use super::findings::{CheckFinding, CheckVerdict};
 use super::service::{Effect, Payment};
 use crate::commands::shared::failure::EXIT_NOT_DONE;
 use crate::commands::shared::table::Table;
-use crate::output::{print, print_json, word};
+use crate::output::{print, print_json};
 use crate::text;
 
 /// Exit code if no check has failed, but one has proved nothing. That includes a service that
@@ -90,8 +90,7 @@ impl Report {
     }
 
     fn payment_lines(&self) -> String {
-        let mut table =
-            Table::new(&[word("RAN", "PAID"), "KEY", "ATTEMPT", "VALUES", "STATUS", "RESPONSE"]);
+        let mut table = Table::new(&["RAN", "KEY", "ATTEMPT", "VALUES", "STATUS", "RESPONSE"]);
         for payment in &self.payments {
             let paid = match payment.effect {
                 Effect::Paid => "yes",
@@ -128,11 +127,12 @@ impl Report {
             ),
         };
 
-        let to_undo = word("Requests to undo", "Payments to refund");
         match (payments(Effect::Paid), payments(Effect::Unclear)) {
-            (0, 0) => format!("{result} {}", word("No request ran.", "Nothing was paid.")),
-            (paid, 0) => format!("{result} {to_undo}: {paid}."),
-            (paid, unclear) => format!("{result} {to_undo}: {paid}, and maybe {unclear} more."),
+            (0, 0) => format!("{result} No request ran."),
+            (paid, 0) => format!("{result} Requests to undo: {paid}."),
+            (paid, unclear) => {
+                format!("{result} Requests to undo: {paid}, and maybe {unclear} more.")
+            }
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::commands::shared::csv::print_csv;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::Table;
-use crate::output::{outcome_word, print, print_aside, print_json, word};
+use crate::output::{outcome_word, print, print_aside, print_json};
 use crate::text;
 use crate::text::short;
 
@@ -118,8 +118,7 @@ fn entry_table(entries: &[AuditEntry], wide: bool) -> String {
 
 /// The action as its command would be typed, such as `release --force`.
 fn action_with_flags(entry: &AuditEntry) -> String {
-    let action = entry.action.name();
-    let action = if entry.action == Action::Forget { word("delete", action) } else { action };
+    let action = if entry.action == Action::Forget { "delete" } else { entry.action.name() };
     let force = if entry.force { " --force" } else { "" };
     let days = entry.keep_days.map(|days| format!(" --days {days}")).unwrap_or_default();
 

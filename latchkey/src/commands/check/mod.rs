@@ -8,10 +8,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use latchkey_envoy_files::{
-    InputError, Network, Output, findings_in_files, json, report, report_for_people,
+    InputError, Network, Output, findings_in_files, json, report_for_people,
 };
 
-use crate::output::is_for_people;
+use crate::output::is_terminal;
 
 pub(crate) const HELP: &str = "\
 Exit codes:
@@ -107,18 +107,14 @@ fn check_files(arguments: &CheckArguments, network: Network) -> Result<Output, I
         [&arguments.filter, &arguments.envoy, &arguments.against].map(Option::as_deref);
     let findings = findings_in_files(filter, envoy, &arguments.resources, old, network)?;
 
-    let stdout = match (arguments.json, is_for_people()) {
-        (true, _) => json(&findings),
-        (false, true) => report_for_people(&findings),
-        (false, false) => report(&findings),
-    };
+    let stdout = if arguments.json { json(&findings) } else { report_for_people(&findings) };
     let code = findings.exit_code(arguments.strict);
 
     // A CI job may treat any text on standard error as a failure. So a check that passes shows the
     // hint only at a terminal, and only if it would fail with --strict.
     let is_strict = true;
     let shows_hint =
-        !arguments.json && (code > 0 || (is_for_people() && findings.exit_code(is_strict) > 0));
+        !arguments.json && (code > 0 || (is_terminal() && findings.exit_code(is_strict) > 0));
     let stderr = match findings.all().first() {
         Some(worst) if shows_hint => format!("See `latchkey explain {}`.\n", worst.lint.id()),
         Some(_) | None => String::new(),

@@ -54,7 +54,7 @@ pub(super) fn run(
                    with its author's token, or when the key changes.";
         return Err(Failure::NotDone(why.to_owned()));
     };
-    if id.as_ref().is_some_and(|id| *id != details::proposal_id(proposal)) {
+    if id.as_ref().is_some_and(|id| *id != proposal.id) {
         let why = "A different proposal waits now. Nothing was changed. Read it with \
                    `latchkey keys show`.";
         return Err(Failure::NotDone(why.to_owned()));

@@ -294,8 +294,8 @@ pub(super) fn describe(
 /// Fails for a viewer, who should not read a preview and confirm it first.
 fn check_role(client: &Client) -> Result<(), Failure> {
     if client.get::<Me>("/me", &())?.body.role == Role::Viewer {
-        // Scripts read the server's own 403. A release without keys gets it, and can change
-        // nothing.
+        // The server's own 403 says which role is needed. A release without keys gets that error,
+        // and can change nothing.
         let nothing = BulkRelease { keys: Vec::new(), reason: String::new(), force: false };
         client.post::<BulkOperated>("/keys/release", &nothing)?;
     }
@@ -332,9 +332,9 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
         plan += &format!("\nNote{about}: {note}\n");
     }
 
-    // Older servers do not say how long a result stays, which gives 0.
-    let shortest_us = keys.iter().map(|key| key.resolved_retention_us).min().unwrap_or(0);
-    if action == KeyAction::Resolve && shortest_us > 0 {
+    if action == KeyAction::Resolve
+        && let Some(shortest_us) = keys.iter().map(|key| key.resolved_retention_us).min()
+    {
         let retention = latchkey_api::keys::retention::rounded_down(shortest_us);
         plan += &format!(
             "\nThe result stays for {retention}. After that, a retry runs as a new request.\n"

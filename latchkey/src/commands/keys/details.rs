@@ -2,19 +2,17 @@
 //! change. Under `once_per`, that is a customer's order with its *tries*, such as a declined card
 //! and the card that then paid.
 //!
-//! Scripts read this output too. So `word(a, b)` gives `a` at a terminal, and in a pipe the stable
-//! text `b`. A *doubt* is the server's warning against a change of the key.
+//! A *doubt* is the server's warning against a change of the key.
 
 use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::lookup::{HOW_TO_SEARCH, TRY_A_SUCCESS, UPSTREAM_KEY_LABEL};
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::orders::{self, OrderTry};
-use latchkey_api::keys::{Happening, Headline, KeyDetail, KeyState, KeySummary};
+use latchkey_api::keys::{Happening, Headline, KeyDetail, KeySummary};
 use latchkey_api::questions::AnsweredQuestion;
 
 use super::next_step::next_step;
 use crate::commands::shared::table::{Table, fields};
-use crate::output::{is_for_people, word};
 use crate::text;
 
 /// How many digits of an execution's id a timeline shows.
@@ -97,8 +95,7 @@ fn doubts(detail: &KeyDetail) -> String {
         return String::new();
     }
 
-    let mut output =
-        word("\nDoubts, which `latchkey explain NAME` explains\n", "\nDoubts\n").to_owned();
+    let mut output = "\nDoubts, which `latchkey explain NAME` explains\n".to_owned();
     for doubt in doubts {
         output += &format!("  {}: {}\n", doubt.kind.name(), text::shown(&doubt.fact));
     }
@@ -128,71 +125,34 @@ fn needs_approval(proposal: &Proposal) -> String {
     for line in proposal.response_text().unwrap_or_default().lines() {
         output += &format!("  {}\n", text::shown(line));
     }
-    output += &format!("Proposal id: {}\n", proposal_id(proposal));
+    output += &format!("Proposal id: {}\n", proposal.id);
     output
 }
 
-/// The proposal's id. Servers of 0.3.0 send none.
-pub(super) fn proposal_id(proposal: &Proposal) -> String {
-    if proposal.id.is_empty() {
-        latchkey_admin_api::proposal_id(proposal)
-    } else {
-        proposal.id.clone()
-    }
-}
-
-/// The key's fields, a line each.
+/// The key's fields that have a value, a line each. The answer comes first, and then what a person
+/// can look up in their own records.
 fn facts(detail: &KeyDetail) -> String {
     let key = &detail.summary;
     let now = detail.now_us;
-    let headline = match key.headline_meaning() {
-        Some(meaning) => format!("{}: {meaning}", key.headline_label()),
-        None => key.headline_label().to_owned(),
-    };
-
     let upstream_key_name = UPSTREAM_KEY_LABEL.to_lowercase();
-    let mut rows = fixed_rows(detail);
-    if is_for_people() {
-        rows.retain(|(name, value)| !value.is_empty() && !["state", "if unknown"].contains(name));
-        rows.push(("last attempt", past_time(key.attempt_at_us.max(key.created_at_us), now)));
-        rows.extend([("headline", headline), ("next step", next_step(key).sentence)]);
-        arrange_for_people(&mut rows, &upstream_key_name);
-    } else {
-        // Scripts may find a row by its number.
-        rows.push(("headline", headline));
-    }
-
-    let sent: Vec<_> =
-        key.sent_keys.iter().map(|sent| format!("{}: {}", sent.header, sent.value)).collect();
-    let sent = sent.join(", ");
-    // The usual header needs no row of its own.
-    if !sent.is_empty() && sent != format!("Idempotency-Key: {}", key.upstream_key) {
-        rows.push(("the service got", sent));
-    }
-    if let Some(at_us) = key.frees_itself_at_us {
-        rows.push(("frees itself", format!("in {}", text::span(at_us.saturating_sub(now)))));
-    }
-    fields(&rows)
-}
-
-/// The rows that a script always gets, in this order. A value can be empty.
-fn fixed_rows(detail: &KeyDetail) -> Vec<(&'static str, String)> {
-    let key = &detail.summary;
-    let now = detail.now_us;
     let listening = key.listening_until_us.map(|until| {
         // After a timeout, a gateway *listens*: it still waits for the service's late answer.
         format!("{}: the service may still be working", future_time(until, now))
     });
+    let frees_itself =
+        key.frees_itself_at_us.map(|at_us| format!("in {}", text::span(at_us.saturating_sub(now))));
 
-    vec![
-        ("key", key_name(key)),
-        ("label", key.label.clone()),
-        ("state", state_with_meaning(key)),
+    let mut rows = vec![
+        ("headline", headline_with_meaning(key)),
         ("why", key.why().unwrap_or_else(|| detail.why_rejected().unwrap_or_default().to_owned())),
+        ("next step", next_step(key).sentence),
         ("request", key.request.clone()),
-        ("request id", key.request_id.clone()),
-        ("upstream key", key.upstream_key.clone()),
+        ("label", key.label.clone()),
         ("client", key.client.clone()),
+        ("last attempt", past_time(key.attempt_at_us.max(key.created_at_us), now)),
+        ("request id", key.request_id.clone()),
+        (&upstream_key_name, key.upstream_key.clone()),
+        ("key", key_name(key)),
         ("rule", key.rule.clone()),
         ("gateway", key.gateway.clone()),
         ("last status", key.last_status.map(|status| status.to_string()).unwrap_or_default()),
@@ -204,13 +164,31 @@ fn fixed_rows(detail: &KeyDetail) -> Vec<(&'static str, String)> {
         ("expires", future_time(key.expires_at_us, now)),
         ("lease left", key.lease_left_us.map(text::span).unwrap_or_default()),
         ("listening until", listening.unwrap_or_default()),
-        ("if unknown", detail.on_ambiguous.clone()),
         ("namespace", key.namespace.clone()),
         ("identity", key.identity.clone()),
         ("fingerprint", format!("{}…", detail.fingerprint_prefix)),
         ("fence", key.fence.to_string()),
         ("revision", key.revision.to_string()),
-    ]
+        ("the service got", unusual_sent_keys(key)),
+        ("frees itself", frees_itself.unwrap_or_default()),
+    ];
+    rows.retain(|(_, value)| !value.is_empty());
+    fields(&rows)
+}
+
+fn headline_with_meaning(key: &KeySummary) -> String {
+    match key.headline_meaning() {
+        Some(meaning) => format!("{}: {meaning}", key.headline_label()),
+        None => key.headline_label().to_owned(),
+    }
+}
+
+/// The headers with keys that the service got. Empty for the usual header, which needs no row.
+fn unusual_sent_keys(key: &KeySummary) -> String {
+    let sent: Vec<_> =
+        key.sent_keys.iter().map(|sent| format!("{}: {}", sent.header, sent.value)).collect();
+    let sent = sent.join(", ");
+    if sent == format!("Idempotency-Key: {}", key.upstream_key) { String::new() } else { sent }
 }
 
 fn key_name(key: &KeySummary) -> String {
@@ -219,12 +197,6 @@ fn key_name(key: &KeySummary) -> String {
         "" => "not stored any more".to_owned(),
         name => name.to_owned(),
     }
-}
-
-fn state_with_meaning(key: &KeySummary) -> String {
-    let is_overdue = key.stuck && key.state == KeyState::InProgress;
-    let too_long = if is_overdue { " for too long" } else { "" };
-    format!("{}{too_long}: {}", key.state_label_without_proposal(), meaning(key))
 }
 
 fn rejected_retries(detail: &KeyDetail) -> String {
@@ -252,28 +224,6 @@ fn future_time(at_us: u64, now_us: u64) -> String {
     format!("{} (in {})", text::time(at_us), text::span(at_us.saturating_sub(now_us)))
 }
 
-/// Begins with the answer, and with what a person can look up in their own records.
-fn arrange_for_people<'a>(rows: &mut [(&'a str, String)], upstream_key_name: &'a str) {
-    const FIRST: [&str; 9] = [
-        "headline",
-        "why",
-        "next step",
-        "request",
-        "label",
-        "client",
-        "last attempt",
-        "request id",
-        "upstream key",
-    ];
-
-    rows.sort_by_key(|(name, _)| {
-        FIRST.iter().position(|first| first == name).unwrap_or(FIRST.len())
-    });
-    if let Some((name, _)) = rows.iter_mut().find(|(name, _)| *name == "upstream key") {
-        *name = upstream_key_name;
-    }
-}
-
 /// How to find out whether the request went through. Empty unless the key needs that decision.
 pub(super) fn lookup_advice(key: &KeySummary) -> String {
     if !key.stuck {
@@ -295,35 +245,8 @@ pub(super) fn earlier_attempt_warning(key: &KeySummary) -> String {
     key.earlier_attempt_warning(text::time).map(|warning| warning + "\n").unwrap_or_default()
 }
 
-/// What a state means, in few words.
-fn meaning(key: &KeySummary) -> &'static str {
-    let Some(state) = key.state.known() else { return "a state of a newer version" };
-    match state {
-        KeyState::Lost | KeyState::Held if key.asking => {
-            "the outcome is unknown, and the service's answer decides the key without you"
-        }
-        KeyState::InProgress if key.frees_itself_at_us.is_some() => {
-            "nobody saw the request's end, so its session stays taken for a while"
-        }
-        KeyState::InProgress => "the service has not responded yet",
-        KeyState::Lost => "the gateway that sent the request stopped responding",
-        KeyState::Retryable => "the next retry is sent to the service",
-        KeyState::Exhausted => "retries are rejected until you release the key",
-        KeyState::Held => "we don't know whether the request went through",
-        KeyState::Completed if key.observed => "no retry runs under an enforcing rule",
-        KeyState::Completed => "all retries get the stored result",
-    }
-}
-
 fn try_table(tries: &[&OrderTry]) -> String {
-    let mut table = Table::new(&[
-        "TRY",
-        "BEGAN",
-        "UPSTREAM KEY",
-        word("HEADLINE", "STANDING"),
-        "STATUS",
-        "NOTE",
-    ]);
+    let mut table = Table::new(&["TRY", "BEGAN", "UPSTREAM KEY", "HEADLINE", "STATUS", "NOTE"]);
     for order_try in tries {
         let notes = [
             (order_try.is_current, "current"),
@@ -333,16 +256,12 @@ fn try_table(tries: &[&OrderTry]) -> String {
         let notes: Vec<_> =
             notes.iter().filter(|(holds, _)| *holds).map(|(_, note)| *note).collect();
 
-        let result = match order_try.headline {
-            Some(headline) if is_for_people() => headline.text(Headline::label),
-            _ if order_try.is_pending => "pending",
-            _ => &order_try.standing,
-        };
+        let headline = order_try.headline.map_or("", |headline| headline.text(Headline::label));
         let cells = [
             order_try.number.to_string(),
             text::time(order_try.created_at_us),
             order_try.upstream_key.clone(),
-            result.to_owned(),
+            headline.to_owned(),
             order_try.status.map(|status| status.to_string()).unwrap_or_default(),
             notes.join(", "),
         ];
@@ -351,7 +270,6 @@ fn try_table(tries: &[&OrderTry]) -> String {
     table.lines()
 }
 
-/// Scripts count columns, so only the last one has words for people.
 fn timeline(timeline: &[Happening], now_us: u64) -> String {
     let mut table = Table::new(&["WHEN", "AGO", "WHAT", "WHO", "DETAIL"]);
     for happening in timeline {
@@ -360,7 +278,7 @@ fn timeline(timeline: &[Happening], now_us: u64) -> String {
         table.add([
             text::time(happening.at_us),
             text::age(happening.at_us, now_us),
-            word(happening.what.text(|what| what.label()), happening.what.name()).to_owned(),
+            happening.what.text(|what| what.label()).to_owned(),
             happening.actor.clone().unwrap_or(execution),
             happening.text().to_owned(),
         ]);

@@ -53,7 +53,7 @@ fn end(arguments: &EndProposalArguments, verb: &str, done: &str) -> Result<(), F
                    `latchkey keys show`.";
         return Err(Failure::NotDone(why.to_owned()));
     };
-    let id = details::proposal_id(waiting);
+    let id = waiting.id.clone();
     if wanted_id.as_ref().is_some_and(|wanted_id| *wanted_id != id) {
         let why = "A different proposal waits now. Nothing was changed. Read it with \
                    `latchkey keys show`.";

@@ -1,14 +1,12 @@
 //! Prints keys as a table, for the commands of `latchkey keys`.
 //!
-//! At a terminal, a key shows its *headline* (whether it went through) and the next step. In a pipe, it
-//! shows its state, as scripts expect. `word(a, b)` chooses between the two.
+//! Each key shows its *headline* (whether it went through) and the next step.
 
 use latchkey_api::Open;
 use latchkey_api::keys::{Cause, KeySummary};
 
 use super::next_step::next_step;
 use crate::commands::shared::table::Table;
-use crate::output::{is_for_people, word};
 use crate::text;
 use crate::text::short;
 
@@ -18,15 +16,7 @@ const NAME_MAX: usize = 32;
 /// Keys, a line each.
 pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     let mut head = vec![
-        "IDENTITY",
-        "KEY",
-        word("HEADLINE", "STATE"),
-        "CAUSE",
-        "AGE",
-        "ATTEMPTS",
-        "RULE",
-        "CLIENT",
-        "GATEWAY",
+        "IDENTITY", "KEY", "HEADLINE", "CAUSE", "AGE", "ATTEMPTS", "RULE", "CLIENT", "GATEWAY",
     ];
     if wide {
         head.extend(["NAMESPACE", "REQUEST", "REQUEST ID", "UPSTREAM KEY", "CHANGED"]);
@@ -44,28 +34,16 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     if has_proposals {
         head.push("PROPOSED BY");
     }
-    // Scripts read the last column, so a pipe keeps the columns of 0.5.0.
-    let has_headlines = is_for_people();
-    if has_headlines {
-        head.push("NEXT STEP");
-    }
+    head.push("NEXT STEP");
 
     let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
     let mut table = Table::new(&head);
     for key in keys {
         let identity = if wide { key.identity.clone() } else { short(&key.identity) };
-        let state = if has_headlines {
-            key.headline_label()
-        } else if key.is_earlier_try {
-            "Earlier try"
-        } else {
-            key.state_label_without_proposal()
-        };
-
         let mut cells = vec![
             identity,
             name(&key.key),
-            state.to_owned(),
+            key.headline_label().to_owned(),
             cause(key),
             text::age(key.created_at_us, now_us),
             format!("{}/{}", key.sent, key.attempts_max),
@@ -92,9 +70,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
         if has_proposals {
             cells.push(name(key.proposed_by.as_deref().unwrap_or_default()));
         }
-        if has_headlines {
-            cells.push(next_step(key).label.to_owned());
-        }
+        cells.push(next_step(key).label.to_owned());
         table.add(cells);
     }
     table

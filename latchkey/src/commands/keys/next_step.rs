@@ -1,6 +1,4 @@
-//! The advice that `latchkey keys` prints for a key: what the operator should do next. At a
-//! terminal, this advice and the *headline* (whether it went through, such as Succeeded or Unknown)
-//! replace the key's state.
+//! The advice that `latchkey keys` prints for a key: what the operator should do next.
 
 use latchkey_api::keys::{Headline, KeyState, KeySummary};
 

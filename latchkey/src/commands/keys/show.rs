@@ -8,7 +8,7 @@ use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::terminal;
-use crate::output::{is_for_people, print, print_aside, print_json};
+use crate::output::{is_terminal, print, print_aside, print_json};
 
 /// The arguments of `keys show`.
 #[derive(Args, Debug)]
@@ -36,7 +36,7 @@ pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
 
     // A server needs some seconds to store the id of a rejected request. A person gets to wait for
     // that. A script, even one that starts from a terminal, gets "not found" at once.
-    let is_for_person = terminal::is_interactive() && is_for_people() && !arguments.server.json;
+    let is_for_person = terminal::is_interactive() && is_terminal() && !arguments.server.json;
     let lookup = if is_for_person { Lookup::PartAndWait } else { Lookup::Part };
     let response = find::detail_by(&client, &arguments.key, arguments.client.as_deref(), lookup)?;
 

@@ -8,7 +8,7 @@ use crate::commands::shared::arguments::Watched;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::{ALL, Table};
-use crate::output::{is_for_people, print, print_aside, print_json};
+use crate::output::{print, print_aside, print_json};
 use crate::text;
 
 /// The arguments of `budgets`.
@@ -96,7 +96,7 @@ fn list(BudgetList { budgets, total, .. }: BudgetList) {
     }
 
     table.print("No retry budget activity in the last day.\n");
-    if is_for_people() && listed > 0 {
+    if listed > 0 {
         print("\nREJECTED/MIN covers the last minute. The other numbers cover only the WINDOW.\n");
     }
     if listed < total {

@@ -15,7 +15,7 @@ use crate::commands::shared::arguments::WindowArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::{NO_RULE, Table};
-use crate::output::{is_for_people, print, print_aside, print_json};
+use crate::output::{print, print_aside, print_json};
 use crate::text;
 use crate::text::short;
 
@@ -64,12 +64,12 @@ pub(crate) fn run(
 
     print_period(minutes);
 
-    // Scripts read the table by client, and a server up to 0.5.0 has nothing else.
-    let begins_with_errors = !errors.is_empty() && (is_for_people() || clients.is_empty());
-    if begins_with_errors {
-        print(&by_code(&errors));
-    } else {
+    if errors.is_empty() {
+        // The server counts its own rejections at once. Gateways report their errors some seconds
+        // later, or never if they crash.
         by_client(&clients).print("No rejected requests.\n");
+    } else {
+        print(&by_code(&errors));
     }
 
     if !keys.is_empty() {
@@ -80,9 +80,6 @@ pub(crate) fn run(
         print_aside(&format!("{KEYS_MAX} of {} keys. --json has {rest}.\n", keys.len()));
     }
 
-    if !begins_with_errors && !errors.is_empty() {
-        print(&format!("\n{}", by_code(&errors)));
-    }
     if !with_conflicts.is_empty() {
         let mut table = Table::new(&["RULE", "CLIENT", "FOUND RUNNING"]);
         for Whole { rule, client, sums, .. } in with_conflicts {

@@ -13,7 +13,7 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::Table;
 use crate::commands::shared::terminal;
-use crate::output::{print_aside, print_json, word};
+use crate::output::{print_aside, print_json};
 use crate::text;
 
 /// The arguments of `duplicates`.
@@ -177,7 +177,7 @@ fn table(entries: &[DuplicateEntry]) -> Table {
     ]);
 
     for entry in entries.iter().cloned() {
-        let cause = word(entry.cause_label(), entry.cause_for_scripts());
+        let cause = entry.cause_label();
         let (actor, note) = entry.check.map(|check| (check.actor, check.note)).unwrap_or_default();
         table.add([
             entry.id,

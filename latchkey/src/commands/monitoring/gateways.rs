@@ -8,7 +8,7 @@ use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::Table;
-use crate::output::print_aside;
+use crate::output::{print, print_aside};
 use crate::text;
 use crate::text::short;
 
@@ -32,9 +32,8 @@ fn print_gateways(GatewayList { workers, rules }: GatewayList) {
     }
     table.print("No gateways since this server started, or for over a day.\n");
 
-    // Scripts count the lines of the table of workers.
     if !rules.is_empty() {
-        print_aside(&format!("\n{}", modes(rules).lines()));
+        print(&format!("\n{}", modes(rules).lines()));
     }
     print_aside(
         "\nThis list has only the gateways that call this server. `latchkey status` covers \

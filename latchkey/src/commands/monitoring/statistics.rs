@@ -14,7 +14,7 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::since;
 use crate::commands::shared::table::{ALL, NO_RULE, Table, fields, outcome_heads};
-use crate::output::{is_for_people, print, print_aside};
+use crate::output::{print, print_aside};
 
 /// The arguments of `stats`.
 #[derive(Args, Debug)]
@@ -62,10 +62,8 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
         print_statistics(&statistics, arguments.by, minutes);
     })?;
 
-    // Older servers do not count savings.
     if !arguments.watched.server.json
-        && let Ok(savings) = client.get::<Savings>("/savings", &())
-        && let Some((saved, trend)) = savings.body.sentences()
+        && let Some((saved, trend)) = client.get::<Savings>("/savings", &())?.body.sentences()
     {
         print(&format!("\n{saved} {trend}\n"));
     }
@@ -74,11 +72,7 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
 
 fn print_statistics(statistics: &Statistics, by: By, minutes: u64) {
     let unnamed = if by == By::Total { ALL } else { NO_RULE };
-    let table = if is_for_people() {
-        outcome_table(&statistics.wholes, unnamed)
-    } else {
-        sum_table(&statistics.wholes, unnamed)
-    };
+    let table = outcome_table(&statistics.wholes, unnamed);
     print_period(minutes);
     table.print(&format!("No requests in the last {minutes} minutes.\n"));
 
@@ -94,15 +88,12 @@ fn print_statistics(statistics: &Statistics, by: By, minutes: u64) {
     }
 
     print_observed(&statistics.wholes);
-    let heading = if is_for_people() { "Keys now\n" } else { "" };
-    print(&format!("\n{heading}{}", open_keys(statistics)));
+    print(&format!("\nKeys now\n{}", open_keys(statistics)));
 }
 
-/// Tells people which time the numbers below cover. Scripts expect a table in the first line.
+/// Says which time the numbers below cover.
 pub(super) fn print_period(minutes: u64) {
-    if is_for_people() {
-        print(&format!("The last {}\n", many(minutes, "minute")));
-    }
+    print(&format!("The last {}\n", many(minutes, "minute")));
 }
 
 /// What rules in observe mode would have done, if there are any.
@@ -123,7 +114,7 @@ fn print_observed(wholes: &[Whole]) {
 
     let observing: Vec<_> =
         wholes.iter().filter(|whole| whole.sums.observed.requests > 0).collect();
-    let table = table_of(observing.iter().copied(), &columns, "");
+    let table = table_of(observing.iter().copied(), &columns);
     if !observing.is_empty() {
         print(&format!("\nObserve mode\n{}", table.lines()));
     }
@@ -164,67 +155,25 @@ fn outcome_table(wholes: &[Whole], unnamed: &str) -> Table {
 /// A column's heading, and its cell for one rule or client.
 type Column = (&'static str, fn(&Whole) -> String);
 
-/// The server's own sums, for pipes. Scripts find columns by their headings, so those must stay.
-const SUM_COLUMNS: [Column; 14] = [
-    // The server counts claims at once. Gateways report their answers some seconds later, but
-    // also those to requests that they have rejected without a claim.
-    ("REQUESTS", |row| row.requests.max(row.sums.outcomes().total()).to_string()),
-    ("FIRST", |row| row.sums.first_executions.to_string()),
-    ("AGAIN", |row| row.sums.re_executions.to_string()),
-    ("REPLAYS", |row| share(row.sums.replays, row.replay_rate)),
-    ("CONFLICTS", |row| share(row.sums.conflicts, row.sums.conflicts as f64 / row.requests as f64)),
-    ("MISMATCHES", |row| row.sums.mismatches.to_string()),
-    ("REFUSED", |row| row.sums.refused().to_string()),
-    ("FAILURES", |row| row.sums.failures.to_string()),
-    ("UNKEYED", |row| row.sums.unkeyed.to_string()),
-    ("STATE", |row| row.sums.state_failures.to_string()),
-    ("CLAIM P50", |row| claim_latency(row, row.claim_p50_ms)),
-    ("CLAIM P99", |row| claim_latency(row, row.claim_p99_ms)),
-    ("UPSTREAM ERRORS", |row| row.sums.failed().to_string()),
-    ("FOUND RUNNING", |row| found_running(&row.sums)),
-];
-
-fn sum_table(wholes: &[Whole], unnamed: &str) -> Table {
-    // Servers up to 0.6.0 counted all failed attempts in a row without a rule. Leave that row out
-    // unless it has requests too.
-    let is_shown = |row: &&Whole| {
-        !row.rule.is_empty() || row.requests + row.sums.unkeyed + row.sums.state_failures > 0
-    };
-    table_of(wholes.iter().filter(is_shown), &SUM_COLUMNS, unnamed)
-}
-
-/// A table with the rule, the client and these `columns`. `unnamed` stands for an empty rule.
-fn table_of<'a>(rows: impl Iterator<Item = &'a Whole>, columns: &[Column], unnamed: &str) -> Table {
+/// A table with the rule, the client and these `columns`.
+fn table_of<'a>(rows: impl Iterator<Item = &'a Whole>, columns: &[Column]) -> Table {
     let mut headings = vec!["RULE", "CLIENT"];
     headings.extend(columns.iter().map(|(heading, _)| *heading));
 
     let mut table = Table::new(&headings);
     for row in rows {
-        let rule = if row.rule.is_empty() { unnamed } else { &row.rule };
-        let mut cells = vec![rule.to_owned(), row.client.clone()];
+        let mut cells = vec![row.rule.clone(), row.client.clone()];
         cells.extend(columns.iter().map(|(_, cell)| cell(row)));
         table.add(cells);
     }
     table
 }
 
-/// The requests that found their key running, and their share. Unlike `CONFLICTS`, that includes
-/// those that then waited for its response.
+/// The requests that found their key running, whether they waited or got 409, and their share.
 pub(super) fn found_running(sums: &Sums) -> String {
-    share(sums.all_conflicts(), sums.conflict_rate())
-}
-
-fn share(number: u64, rate: f64) -> String {
-    if number == 0 { "0".to_owned() } else { format!("{number} ({:.1}%)", rate * 100.0) }
-}
-
-/// An upper bound of the store's latency for claims. `ms` is `None` without claims, or above 1 s.
-fn claim_latency(whole: &Whole, ms: Option<u64>) -> String {
-    let has_no_claims = whole.sums.claim_ms.iter().all(|number| *number == 0);
-    match ms {
-        Some(ms) => format!("{ms} ms"),
-        None if has_no_claims => String::new(),
-        None => "> 1 s".to_owned(),
+    match sums.all_conflicts() {
+        0 => "0".to_owned(),
+        conflicts => format!("{conflicts} ({:.1}%)", sums.conflict_rate() * 100.0),
     }
 }
 

@@ -10,7 +10,7 @@ use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::{ApiResponse, Client};
 use crate::commands::shared::table::{Table, outcome_heads, rule_name};
-use crate::output::{is_for_people, print, print_json};
+use crate::output::{print, print_json};
 use crate::text;
 
 const MISSES_MAX: usize = 10;
@@ -21,7 +21,7 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
         print_json(&text);
     } else {
         print(&lines(&status));
-        if is_for_people() && !status.rules.is_empty() {
+        if !status.rules.is_empty() {
             print(&tables(&status));
         }
     }
@@ -39,13 +39,7 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
 fn lines(status: &Status) -> String {
     let mut lines = String::new();
     if !status.must_act {
-        // Scripts compare this exact sentence, so a pipe always gets it.
-        let calm = if is_for_people() {
-            text::shown(&status.calm_headline())
-        } else {
-            "All clear. Nothing needs your attention".to_owned()
-        };
-        lines += &format!("{calm}.\n");
+        lines += &format!("{}.\n", text::shown(&status.calm_headline()));
     }
 
     for finding in &status.findings {

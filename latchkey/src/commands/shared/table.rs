@@ -1,4 +1,4 @@
-//! Tables for people, and lists of fields. Scripts count columns, so a new column goes last.
+//! Tables for people, and lists of fields.
 
 use latchkey_api::statistics::Outcomes;
 

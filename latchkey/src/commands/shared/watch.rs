@@ -1,11 +1,10 @@
 //! `--watch`: repeats a command such as `latchkey stats` or `keys list` every two seconds.
 
-use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use super::arguments::Watched;
 use super::failure::{EXIT_UNREACHABLE, Failure};
-use crate::output::{print, print_error};
+use crate::output::{is_terminal, print, print_error};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -21,7 +20,7 @@ pub(crate) fn watch(
         return show();
     }
 
-    let is_screen = std::io::stdout().is_terminal() && !watched.server.json;
+    let is_screen = is_terminal() && !watched.server.json;
     loop {
         if is_screen {
             print(CLEAR);

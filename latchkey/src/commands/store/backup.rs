@@ -4,13 +4,14 @@
 use std::path::{Path, PathBuf};
 
 use latchkey_admin_api::setup;
+use latchkey_api::text::many;
 use latchkey_core::data_loss::Found;
 use latchkey_state::StoreUrl;
 use latchkey_state::open::drive;
 use latchkey_state::transfer::Filling;
 use serde_json::json;
 
-use super::copy::{fill, not_empty, plain_key_count};
+use super::copy::{fill, not_empty};
 use super::opened::Opened;
 use super::report;
 use crate::commands::shared::failure::Failure;
@@ -61,8 +62,11 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     publish(&partial, file)
         .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
 
-    let text =
-        format!("{name} has {}, as of {}.\n", plain_key_count(keys), time(stamp.written_at_us()));
+    let text = format!(
+        "{name} has {}, as of {}.\n",
+        many(keys as u64, "key"),
+        time(stamp.written_at_us())
+    );
     report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at_us() }), &text);
 
     if let Err(error) = async { setup::note_backup(&*drive(from.store.clone()).await?).await }.await

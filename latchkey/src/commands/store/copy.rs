@@ -4,6 +4,7 @@
 //! A *move* (`--move`) then *closes* the source: it marks it with the new address, so that servers
 //! and commands refuse it.
 
+use latchkey_api::text::many;
 use latchkey_core::data_loss::{Keys, MovePlan, StoreStamp, plan_move};
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
@@ -76,7 +77,7 @@ pub(super) async fn copy(
         );
     }
 
-    let count = plain_key_count(keys);
+    let count = many(keys as u64, "key");
     let result = if needs_copy {
         format!("Copied {count} with tokens, audit log and statistics to {}", to.url)
     } else {
@@ -204,11 +205,6 @@ pub(super) async fn fill(from: &Opened, to: &Opened) -> Result<usize, Failure> {
     from.name_in_error(copy_log_since(&*from.store, &*to.store, block_number)).await?;
     to.take_counts(from).await?;
     Ok(keys)
-}
-
-/// `1200 keys`. Scripts may read this number, so it lacks the comma that `text::many` would add.
-pub(super) fn plain_key_count(keys: usize) -> String {
-    if keys == 1 { "1 key".to_owned() } else { format!("{keys} keys") }
 }
 
 fn parse_url(name: &str, text: &str) -> Result<StoreUrl, Failure> {

@@ -150,7 +150,7 @@ async fn the_report_says_what_to_change_what_to_refund_and_what_was_not_tested()
     let shops = Shops::start(&[]).await?;
     let output = shops.test("only_lower_fences", &BODY).code(1);
     let ledger = shops.ledger("only_lower_fences").await?;
-    let refunds = format!("Payments to refund: {}.", list(&ledger["charges"]).len());
+    let refunds = format!("Requests to undo: {}.", list(&ledger["charges"]).len());
     for text in ["rejects only lower fences", "up to and including", "rollback", &refunds] {
         assert!(output.out.contains(text), "{text}: {output:?}");
     }

@@ -17,7 +17,7 @@ use super::judgement::{Judgement, RUN_CHECK, RUN_STATUS};
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
-use crate::output::{is_for_people, print_aside};
+use crate::output::{is_terminal, print_aside};
 
 /// The pause between two looks at the list of servers.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -104,7 +104,7 @@ fn get<T: DeserializeOwned>(
 fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
     let first: Setup = get(client, "/setup", &())?;
     let began = Instant::now();
-    if is_for_people() {
+    if is_terminal() {
         print_aside("Waiting for each server.\n");
     }
 
