@@ -211,7 +211,7 @@ pub(super) fn change_keys(
 /// Whether the key's next retry would run, and no attempt counts as having had an effect. Under
 /// `reexecute`, a key with an unknown outcome is retryable too.
 fn waits_without_effect(key: &KeySummary) -> bool {
-    key.state == KeyState::Retryable && key.headline == Some(Headline::NotDone.into())
+    key.state == KeyState::Retryable && key.headline == Headline::NotDone
 }
 
 /// The server deletes no key that has just changed, and its release may have been a moment ago.

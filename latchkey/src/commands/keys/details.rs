@@ -256,12 +256,11 @@ fn try_table(tries: &[&OrderTry]) -> String {
         let notes: Vec<_> =
             notes.iter().filter(|(holds, _)| *holds).map(|(_, note)| *note).collect();
 
-        let headline = order_try.headline.map_or("", |headline| headline.text(Headline::label));
         let cells = [
             order_try.number.to_string(),
             text::time(order_try.created_at_us),
             order_try.upstream_key.clone(),
-            headline.to_owned(),
+            order_try.headline.text(Headline::label).to_owned(),
             order_try.status.map(|status| status.to_string()).unwrap_or_default(),
             notes.join(", "),
         ];

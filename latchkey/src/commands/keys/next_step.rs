@@ -12,9 +12,7 @@ pub(super) struct NextStep {
 
 pub(super) fn next_step(key: &KeySummary) -> NextStep {
     let id = short(&key.identity);
-    let is_unclear = key
-        .headline
-        .is_some_and(|headline| headline == Headline::Unknown || headline == Headline::Pending);
+    let is_unclear = key.headline == Headline::Unknown || key.headline == Headline::Pending;
 
     let (label, sentence) = match key.state.known() {
         _ if key.proposed_by.is_some() => (

@@ -127,9 +127,7 @@ fn remedy(code: Code, subcode: Option<&str>) -> Option<&'static str> {
         Code::WrongHost => Some("Or use one of those names in --server."),
         Code::StoreUnavailable => Some("`latchkey gateways` and `latchkey me` still work."),
         Code::BadRequest
-        | Code::BadCursor
         | Code::NotFound
-        | Code::Gone
         | Code::ReadOnly
         | Code::CrossOrigin
         | Code::MethodNotAllowed
