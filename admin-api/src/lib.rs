@@ -118,7 +118,7 @@ use sign_in::sso::Provider;
 
 use statistics::StatisticsReader;
 
-/// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
+/// The version, with the commit if the build names one: `1.2.3+0123456789ab`.
 pub const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
     Some(version) => version,
     None => env!("CARGO_PKG_VERSION"),
@@ -303,8 +303,7 @@ impl AdminPlane {
             .route("/sso", get(sign_in::sso::start))
             .route(sign_in::sso::CALLBACK, get(sign_in::sso::finish));
 
-        let routes =
-            api.merge(login).merge(keys::deprecated::routes()).with_state(Arc::clone(&self.0));
+        let routes = api.merge(login).with_state(Arc::clone(&self.0));
         let routes = if self.0.settings.base_path.is_empty() {
             routes
         } else {

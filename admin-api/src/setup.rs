@@ -29,10 +29,7 @@ use crate::{Signer, parse_token, token_texts};
 /// How long the store remembers the time of the last backup.
 const BACKUP_NOTE_KEPT_US: u64 = 90 * DAY_US;
 
-/// These entries have nothing to do with accounts, but a new collection would make an older
-/// `latchkey store backup` fail.
-///
-/// Every release knows this collection, and reads only the names of its own entries there.
+/// The entries share the collection of accounts, whose readers ask only for their own names.
 const COLLECTION: Collection = Collection::Accounts;
 
 // The fixed names of two entries: the list of servers, and the time of the last backup.

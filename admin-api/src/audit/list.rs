@@ -10,7 +10,6 @@ use std::sync::Arc;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::stream::try_unfold;
@@ -19,7 +18,7 @@ use latchkey_api::keys::IDENTITY_DIGITS_MIN;
 use latchkey_api::keys::operations::BULK_MAX;
 use latchkey_api::problem::Code;
 
-use super::{CHUNK, days, deprecated, page, read};
+use super::{CHUNK, days, page, read};
 use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
@@ -99,7 +98,6 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(mut query): QueryParams<AuditQuery>,
-    headers: HeaderMap,
 ) -> ApiResult<Json<AuditPage>> {
     let oldest = narrow_to_days(&mut query)?;
     let limit = limit(&query, LIMIT)?;
@@ -134,7 +132,7 @@ pub(crate) async fn list(
             scanned += 1;
             before = Some(entry.number);
             last_phase = entry.phase;
-            if wanted(&entry, &query, &scope) && deprecated::can_read(&headers, entry.action) {
+            if wanted(&entry, &query, &scope) {
                 page.add(entry, is_grouped);
             }
         }

@@ -19,7 +19,6 @@ mod block;
 mod chain;
 pub(crate) mod days;
 pub(crate) mod decisions;
-mod deprecated;
 pub(crate) mod download;
 pub(crate) mod list;
 mod page;

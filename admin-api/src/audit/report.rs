@@ -60,8 +60,6 @@ pub struct Flaw {
     pub kind: FlawKind,
     /// The number of the entry, which is its time in µs. For a block, that of its first entry.
     pub number: u64,
-    /// Always false. Scripts for version 0.3.0 read it.
-    pub accepted: bool,
 }
 
 /// What can be wrong with the log.
@@ -78,7 +76,7 @@ pub enum FlawKind {
     Moved,
     /// A branch of the chain ends here, and the chain goes on elsewhere, as after a loss of data.
     Restarted,
-    /// No block names the entry, as with an older or an interrupted server.
+    /// No block names the entry, as after a crash, or in a log from before 0.3.0.
     Unchained,
     /// None of the secrets has signed the block.
     Unsigned,
@@ -104,7 +102,7 @@ impl Verified {
         self.fail(kind.integrity());
         // Many harmless flaws must not hide a flaw of another kind.
         if self.flaws.iter().filter(|listed| listed.kind == kind).count() < LISTED_MAX {
-            self.flaws.push(Flaw { kind, number, accepted: false });
+            self.flaws.push(Flaw { kind, number });
         }
     }
 

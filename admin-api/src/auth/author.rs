@@ -22,7 +22,7 @@ pub(crate) const LOCAL_USER: &str = "local";
 #[derive(Clone, Copy)]
 pub(crate) struct Author<'a> {
     pub(crate) name: &'a str,
-    /// Servers of 0.3.0 store none, and drop it when they write a settlement's progress.
+    /// `None` in what 0.3.0 has stored.
     pub(crate) proof: Option<&'a Proof>,
     /// When they started it, in µs since the Unix epoch.
     pub(crate) since_us: u64,

@@ -55,13 +55,8 @@ pub(super) enum Proof {
     SignInLink(String),
     /// With single sign-on. The provider gave the user's name and groups, and the groups give the
     /// rights.
-    ///
-    /// `rights` is only for older servers. They know no namespaces, so it is `None` for a user who
-    /// is limited to some, and those servers then reject the session.
     Sso {
         name: String,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        rights: Option<Rights>,
         #[serde(default)]
         groups: Vec<String>,
     },
@@ -182,7 +177,7 @@ impl Access {
                 let is_valid = *server == self.server && self.all_tokens(driver).await?.is_empty();
                 is_valid.then(|| Actor::without_token(author::LOCAL_USER, ""))
             }
-            Proof::Sso { name, groups, .. } => {
+            Proof::Sso { name, groups } => {
                 let rights = self.rights(groups);
                 let is_signed = true;
                 (!rights.is_empty()).then(|| Actor::new(name.clone(), rights, is_signed))

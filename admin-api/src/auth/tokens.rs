@@ -23,8 +23,7 @@ use crate::settings::Rights;
 /// What a token begins with, so that scanners for secrets know it.
 const PREFIX: &str = "lk_";
 
-/// What the stored text of a token with namespaces begins with. Older servers would give it all
-/// namespaces, so they must not understand it.
+/// What the stored text of a token with namespaces begins with.
 const LIMITED: &str = "limited ";
 
 /// The most tokens that have not expired: every request is compared with each token.

@@ -57,7 +57,6 @@ impl ApiError {
         Self::new(Code::NotFound, format!("No such {what}."))
     }
 
-    /// Keep its sentence, which command lines up to 0.5.0 compare.
     pub(crate) fn no_such_page() -> Self {
         Self { subcode: Some(NO_SUCH_PAGE), ..Self::new(Code::NotFound, "No such page.") }
     }

@@ -17,12 +17,10 @@ use latchkey_api::keys::{IDENTITY_DIGITS_MIN, KeySummary};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 
-use super::deprecated::find::{FindRequest, FindResponse, one};
-use super::deprecated::unindexed;
 use super::names::{TEXT_MAX, read_key};
 use super::open::{WaitingKeys, open_keys};
 use super::view::View;
-use super::{reported, tries};
+use super::{reported, tries, unindexed};
 use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
@@ -44,18 +42,15 @@ const READ_AT_ONCE: usize = 32;
 /// earlier tries. A client's name finds its open keys and its latest ones, and the id of a rejected request
 /// finds its key while the client's report has that id.
 #[utoipa::path(
-    post, path = "/keys/find", tag = "keys", request_body = FindRequest,
-    responses((status = 200, body = FindResponse), ApiError),
+    post, path = "/keys/find", tag = "keys", request_body = FindKeys,
+    responses((status = 200, body = FoundKeys), ApiError),
 )]
 pub(crate) async fn find(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
-    Body(request, _memory_permit): Body<FindRequest>,
-) -> ApiResult<Json<FindResponse>> {
-    Ok(Json(match request {
-        FindRequest::Text(query) => FindResponse::List(search(&admin, actor.sees(), &query).await?),
-        FindRequest::Key(query) => FindResponse::One(one(&admin, &actor, &query).await?),
-    }))
+    Body(query, _memory_permit): Body<FindKeys>,
+) -> ApiResult<Json<FoundKeys>> {
+    Ok(Json(search(&admin, actor.sees(), &query).await?))
 }
 
 /// What an operator searches for.

@@ -17,7 +17,6 @@ use latchkey_api::keys::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortB
 use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
 
-use super::deprecated::cursor;
 use super::open::{WaitingKeys, open_keys, urgency};
 use crate::Admin;
 use crate::auth::extract::Viewer;
@@ -68,8 +67,7 @@ pub(crate) async fn list(
     let stuck_groups_total = stuck_groups.len();
     stuck_groups.truncate(GROUPS_MAX);
 
-    // Old scripts send a cursor instead of a page's number.
-    let start = cursor::passed(&keys, &query)?.unwrap_or((page - 1) * limit);
+    let start = (page - 1) * limit;
     Ok(Json(KeyPage {
         total: keys.len(),
         groups: groups(&all, &query, open.now_us),
@@ -78,8 +76,6 @@ pub(crate) async fn list(
         keys: keys.iter().skip(start).take(limit).copied().cloned().collect(),
         more: open.more,
         now_us: open.now_us,
-        next: cursor::next(&keys, start + limit, &query),
-        scanned: all.len(),
     }))
 }
 

@@ -6,7 +6,6 @@
 //! Lists read only open keys. The search index finds the completed ones.
 
 mod attempts;
-pub(crate) mod deprecated;
 pub(crate) mod detail;
 pub(crate) mod doubts;
 pub(crate) mod expiries;
@@ -24,6 +23,7 @@ pub(crate) mod responses;
 mod secret;
 mod timeline;
 mod tries;
+mod unindexed;
 pub(crate) mod view;
 
 /// How many keys are read at once. Records may hold large responses.

@@ -28,7 +28,7 @@ pub(super) fn shown(record: &Record, moment: Moment) -> Vec<OrderTry> {
             upstream_key: tried.upstream_key().to_owned(),
             // A fence identifies an attempt, and rises with each. Show the try's highest.
             fence: tried.attempts.iter().map(|attempt| attempt.fence).fold(tried.fence, Ord::max).0,
-            headline: Some(headline::of_try(tried, moment).into()),
+            headline: headline::of_try(tried, moment).into(),
             standing: tried
                 .try_standing()
                 .unless_lost(tried, moment.now, moment.resumed_at)

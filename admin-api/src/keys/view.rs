@@ -28,9 +28,6 @@ use crate::Admin;
 /// Digits of a fingerprint.
 const FINGERPRINT_DIGITS: usize = 16;
 
-/// The longest `key_prefix`, in characters.
-const PREFIX_MAX: usize = 8;
-
 /// What it takes to describe a record: the time, and the server's settings.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
@@ -137,11 +134,9 @@ impl<'a> View<'a> {
                  has another key."
                     .to_owned(),
             ),
-            // An older server stores `ask` as `hold`, and leaves no trace of that.
             (OnAmbiguous::Hold | OnAmbiguous::Reexecute, Some(_)) => Some(
                 "This server has an address for the rule, but the key is not stored with \
-                 `on_ambiguous: ask`. Either the rule did not say `ask` when the request ran, or \
-                 an older server has changed the key. Check the rule, and upgrade all servers."
+                 `on_ambiguous: ask`. Check whether the rule said `ask` when the request ran."
                     .to_owned(),
             ),
             (OnAmbiguous::Hold | OnAmbiguous::Reexecute, None) => None,
@@ -199,7 +194,7 @@ impl<'a> View<'a> {
             request: subject.request.clone(),
             request_id: subject.request_id.clone(),
             compares_credential: subject.compares_credential,
-            headline: Some(headline::of_record(record, self.moment).into()),
+            headline: headline::of_record(record, self.moment).into(),
             state: self.state(record).into(),
             cause: self.cause(record).map(Into::into),
             stuck: self.is_stuck(record),
@@ -232,7 +227,6 @@ impl<'a> View<'a> {
             may_run_until_us: may_run_until.map(|until| until.0),
             fence: record.fence.0,
             revision: record.revision,
-            key_prefix: key_prefix(&subject.key),
         }
     }
 
@@ -279,15 +273,8 @@ impl<'a> View<'a> {
             doubts: latchkey_api::keys::doubts::KeyDoubts::default(),
             proposal: None,
             now_us: self.moment.now.0,
-            derived_key: record.candidate.derived_key.clone(),
         }
     }
-}
-
-/// For the deprecated `key_prefix`: at most half of `key`, because scripts may publish it.
-pub(super) fn key_prefix(key: &str) -> String {
-    let length = key.chars().count();
-    key.chars().take(if length >= 2 * PREFIX_MAX { PREFIX_MAX } else { length / 4 }).collect()
 }
 
 fn response(record: &Record) -> Option<StoredResponse> {

@@ -13,14 +13,13 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN, STRICT_TRANSPORT_SECURITY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use latchkey_api::problem::Code;
 use latchkey_api::{IDLE_HEADER, PREFIX};
 use latchkey_state::endpoint::Caller;
 use tracing::{Instrument as _, debug, info_span};
 
-use super::deprecated::translate_for_old_command_lines;
 use crate::Admin;
 use crate::auth::Actor;
 use crate::auth::sender::authenticate;
@@ -65,7 +64,6 @@ pub(crate) fn around(routes: Router, admin: Arc<Admin>) -> Router {
                 "The OpenAPI document lists the methods of each path.",
             )
         })
-        .layer(from_fn(translate_for_old_command_lines))
         .layer(from_fn_with_state(admin, guard))
 }
 

@@ -3,5 +3,4 @@
 //! This module asks `auth` for the actor. It knows no handler, and checks no role.
 
 pub(crate) mod access_log;
-mod deprecated;
 pub(crate) mod guard;

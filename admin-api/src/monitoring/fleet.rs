@@ -18,8 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::Admin;
 use crate::auth::scope::Scope;
 
-/// The entry's fixed name. Like those of [`crate::setup`], it is in the collection of accounts,
-/// because an older `latchkey store backup` fails on a collection that it does not know.
+/// The entry's fixed name. Like those of [`crate::setup`], it is in the collection of accounts.
 const FLEET: Name = Name([3; 32]);
 
 /// Gateways do not sign off. After this time, a silent one counts as removed.
@@ -38,7 +37,7 @@ struct Group {
     namespace: String,
     configuration_hash: String,
     filter_version: String,
-    /// Whether the filter is new enough to report what each request got.
+    /// Whether the filter reports what each request got. Servers on the same store read it.
     reports_results: bool,
     /// Which rules enforce, and which only observe. `None` until a worker has said so.
     rules: Option<RuleModes>,

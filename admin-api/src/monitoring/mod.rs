@@ -5,7 +5,6 @@
 pub(crate) mod budgets;
 pub(crate) mod client_reports;
 pub(crate) mod data_loss;
-mod deprecated;
 pub(crate) mod duplicates;
 pub(crate) mod evidence;
 pub(crate) mod fleet;

@@ -45,7 +45,7 @@ struct Sent {
     covered: Covered,
     /// When a server last had a finding of this kind, to the minute.
     found_at_us: u64,
-    /// The same for each covered digest. Servers up to 0.7.0 drop this field.
+    /// The same for each covered digest.
     each_found_at_us: BTreeMap<String, u64>,
 }
 
@@ -84,27 +84,11 @@ pub(super) async fn take_turn(
     driver: &Driver,
     situation: &Situation,
 ) -> Result<TurnResult, StoreError> {
-    let announced = announced_by_0_5(driver, situation).await?;
     table(driver)
-        .update(current_row_name(situation.kind), |row, moment| {
-            let mut sent: Sent = row.unwrap_or_default();
-            sent.covered.digests.extend(announced.iter().cloned());
-            decide_turn(sent, situation, moment.now)
+        .update(row_name(situation.kind), |row, moment| {
+            decide_turn(row.unwrap_or_default(), situation, moment.now)
         })
         .await
-}
-
-/// The digests of the duplicates that servers of 0.5.0 have announced, so that an upgrade repeats
-/// no message. They are in the old row for duplicates: see [`current_row_name`].
-async fn announced_by_0_5(
-    driver: &Driver,
-    situation: &Situation,
-) -> Result<BTreeSet<String>, StoreError> {
-    if situation.kind != Kind::SuspectedDuplicates || situation.items.is_empty() {
-        return Ok(BTreeSet::new());
-    }
-    let old_row = table(driver).get(row_name(&situation.kind.name())).await?;
-    Ok(old_row.unwrap_or_default().covered.digests)
 }
 
 /// Decides whether this server sends a message now. It also returns what to write to the store, if
@@ -195,7 +179,7 @@ pub(super) async fn end_turn(
             Err(why) => Sent { failure: Some(why.clone()), ..sent },
         })
     };
-    table(driver).update(current_row_name(situation.kind), |row, _| (note(row), ())).await
+    table(driver).update(row_name(situation.kind), |row, _| (note(row), ())).await
 }
 
 /// Whether the last message has arrived. `None` if none has been sent.
@@ -233,20 +217,16 @@ fn put(sent: Sent) -> Option<RowChange<Sent>> {
     Some(RowChange::Put(sent, Kept::Listed))
 }
 
-/// The name of the row that this version keeps for `kind`. Only for duplicates does it differ from
-/// the kind's own name.
+/// The name of the row for `kind`.
 ///
-/// Two older versions share the *old row*, which has that name. 0.5.0 lists in it the duplicates
-/// that it has announced. But 0.4.0 counts in it all duplicates that there ever were, also checked
-/// ones, and that count would hide new duplicates.
-fn current_row_name(kind: Kind) -> Name {
-    if kind == Kind::SuspectedDuplicates {
-        return row_name("latchkey.unchecked_duplicates");
-    }
-    row_name(&kind.name())
-}
-
-fn row_name(text: &str) -> Name {
+/// Duplicates do not use their kind's name. Under that name, a store can still have a count from
+/// 0.4.0 of all duplicates that there ever were, which would hide new ones.
+fn row_name(kind: Kind) -> Name {
+    let text = if kind == Kind::SuspectedDuplicates {
+        "latchkey.unchecked_duplicates".to_owned()
+    } else {
+        kind.name()
+    };
     Name(Sha256::digest(text).into())
 }
 

@@ -118,8 +118,6 @@ impl Situation {
                 // Cover the finding's milder form too: it is no news that it is no longer urgent.
                 let is_urgent = false;
                 digests.insert(finding_digest(finding.kind, &finding.rule, is_urgent));
-                // Servers up to 0.7.0 look only for this digest.
-                digests.insert(digest(finding.kind.name()));
             }
         }
         digests

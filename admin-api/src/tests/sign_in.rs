@@ -146,11 +146,7 @@ async fn a_session_of_sso_has_the_rights_that_its_group_has_now() {
 
     let mut world = World::start().await;
     let rights = |role| Rights::everywhere(role, false);
-    let proof = Proof::Sso {
-        name: "otto".to_owned(),
-        rights: Some(rights(Role::Operator)),
-        groups: vec!["sre".to_owned()],
-    };
+    let proof = Proof::Sso { name: "otto".to_owned(), groups: vec!["sre".to_owned()] };
     let (sessions, signer) = (&world.plane.0.access.sessions, Signer::default());
     let session = sessions
         .begin(&world.driver, &signer, (proof, Duration::from_secs(600)), "")

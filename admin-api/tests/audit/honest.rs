@@ -75,7 +75,7 @@ async fn random_histories_with_mishaps_are_never_broken_and_can_be_accepted() {
 }
 
 #[tokio::test]
-async fn entries_of_older_servers_are_not_covered_until_a_person_accepts_them() {
+async fn entries_without_a_block_are_not_covered_until_a_person_accepts_them() {
     let history = History::start().await;
     let (first, _) = history.append_without_block().await;
     let (second, _) = history.append_without_block().await;

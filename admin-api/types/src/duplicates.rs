@@ -120,15 +120,6 @@ impl DuplicateEntry {
             _ => self.cause.text(DuplicateCause::label),
         }
     }
-
-    /// The cause in a CSV file or a pipe, where scripts look for the words of earlier releases.
-    #[must_use]
-    pub fn cause_for_scripts(&self) -> &'static str {
-        if self.cause == DuplicateCause::OrderPaidTwice && !self.observed {
-            return "Another key has the same order";
-        }
-        self.cause_label()
-    }
 }
 
 /// An operator's word that they have looked into an entry.

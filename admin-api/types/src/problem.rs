@@ -42,8 +42,6 @@ pub struct Problem {
 pub enum Code {
     /// 400: the request is invalid.
     BadRequest,
-    /// 400: the cursor is invalid.
-    BadCursor,
     /// 401: the token or session is missing or invalid.
     Unauthenticated,
     /// 403: the role, or the permission to see bodies, is missing.
@@ -60,8 +58,6 @@ pub enum Code {
     RequestTimeout,
     /// 409: responses are encrypted, and this server does not have the gateways' secret.
     NoSecret,
-    /// 410: another call has replaced this one.
-    Gone,
     /// 413: the body is too large.
     TooLarge,
     /// 415: the body is not JSON.
@@ -87,14 +83,13 @@ impl Code {
     #[must_use]
     pub const fn status(self) -> u16 {
         match self {
-            Self::BadRequest | Self::BadCursor => 400,
+            Self::BadRequest => 400,
             Self::Unauthenticated => 401,
             Self::Forbidden | Self::ReadOnly | Self::CrossOrigin => 403,
             Self::NotFound => 404,
             Self::MethodNotAllowed => 405,
             Self::RequestTimeout => 408,
             Self::NoSecret => 409,
-            Self::Gone => 410,
             Self::TooLarge => 413,
             Self::UnsupportedMediaType => 415,
             Self::WrongHost => 421,
@@ -110,7 +105,6 @@ impl Code {
     pub const fn title(self) -> &'static str {
         match self {
             Self::BadRequest => "Invalid request",
-            Self::BadCursor => "Invalid cursor",
             Self::Unauthenticated => "Sign in required",
             Self::Forbidden => "Permission denied",
             Self::ReadOnly => "This server is read-only",
@@ -119,7 +113,6 @@ impl Code {
             Self::MethodNotAllowed => "Method not allowed",
             Self::RequestTimeout => "Request timeout",
             Self::NoSecret => "Secret missing",
-            Self::Gone => "Call replaced",
             Self::TooLarge => "Request too large",
             Self::UnsupportedMediaType => "Request body is not JSON",
             Self::WrongHost => "Unknown host",

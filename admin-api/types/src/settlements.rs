@@ -62,8 +62,6 @@ pub struct SettleChoices {
     /// headers' values are templates. Cells are escaped for JSON, XML and forms, by the content
     /// type. Outside of JSON's quotes, a cell must be a number, such as `12.50` or `12,50`.
     pub response: Option<SuppliedResponse>,
-    // Release 0.3.0 rejects unknown choices, also in a preview. So the following ones are left out
-    // unless they are set, and a preview has its guesses for them in fields of its own.
     /// The values of lines that say nothing about the result, such as `Received`. A line with a
     /// value that is neither paid, unpaid nor ignored keeps its key from being released.
     #[serde(skip_serializing_if = "Vec::is_empty")]

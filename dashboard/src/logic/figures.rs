@@ -4,7 +4,6 @@ use latchkey_api::budgets::BudgetList;
 use latchkey_api::statistics::{Open, Statistics, Sums};
 
 use super::chart::WINDOWS;
-pub use super::deprecated::{keys_in_flight, traffic};
 use super::route::{Link, Route};
 use super::series::{share, total};
 use super::time::count;

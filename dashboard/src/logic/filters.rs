@@ -112,7 +112,6 @@ mod tests {
     #[test]
     fn filters_come_back_from_the_address() {
         let query = KeyQuery {
-            cursor: None,
             in_flight: None,
             state: Some(KeyState::Held),
             stuck: Some(true),

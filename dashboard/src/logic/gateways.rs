@@ -6,7 +6,7 @@ pub use latchkey_api::gateways::{Fleet, fleet};
 pub(crate) mod tests {
     use super::*;
     use latchkey_api::gateways::{GatewayList, GatewayWorker};
-    use latchkey_api::keys::{KeyState, KeySummary};
+    use latchkey_api::keys::{Headline, KeyState, KeySummary};
 
     pub(crate) fn key(identity: &str, state: KeyState) -> KeySummary {
         KeySummary {
@@ -18,13 +18,12 @@ pub(crate) mod tests {
             is_order: false,
             is_earlier_try: false,
             label: String::new(),
-            key_prefix: String::new(),
             upstream_key: "3a0c8916".to_owned(),
             sent_keys: Vec::new(),
             frees_itself_at_us: None,
             request: "POST /payments".to_owned(),
             request_id: "4f961c32".to_owned(),
-            headline: None,
+            headline: Headline::Unknown.into(),
             state: state.into(),
             cause: None,
             suspected_duplicate: false,

@@ -3,7 +3,6 @@
 pub mod actions;
 pub mod audit;
 pub mod chart;
-mod deprecated;
 pub mod failure;
 pub mod figures;
 pub mod filters;

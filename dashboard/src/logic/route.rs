@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn the_addresses_of_earlier_releases_are_in_the_menu() {
+    fn each_page_belongs_to_its_section_of_the_menu() {
         for (section, paths) in [
             (Section::Keys, &["/in-flight", "/duplicates", "/settle", "/stored-errors"][..]),
             (Section::Traffic, &["/traffic", "/conflicts", "/missed", "/budgets", "/outages"]),

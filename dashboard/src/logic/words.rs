@@ -197,16 +197,7 @@ pub fn happened(what: Open<What>) -> (&'static str, Tone) {
         What::Suspected | What::Contradicted | What::Held => Tone::Warn,
     };
 
-    // `label` has the protocol's words, because scripts read them in the command line's output. The
-    // dashboard uses plainer ones for these two.
-    let label = if what == What::Claimed {
-        "Started"
-    } else if what == What::Renewed {
-        "Still running"
-    } else {
-        what.label()
-    };
-    (label, tone)
+    (what.label(), tone)
 }
 
 /// A role's name, and what it allows.

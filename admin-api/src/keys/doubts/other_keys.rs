@@ -3,8 +3,8 @@
 //! `Idempotency-Key` value.
 //!
 //! A label's history (its stored list of keys) is exact, and names every key that lived at the same
-//! time as the stuck one. The search index adds what no history has: keys of older servers, keys in
-//! other namespaces, and older successes.
+//! time as the stuck one. The search index adds what no history has: keys that were stored without
+//! a history, keys in other namespaces, and older successes.
 //!
 //! A key's *standing* says whether it has paid, has failed, is running or is unknown. A *gap* is a
 //! reason why the result may lack keys, such as a store that did not answer.
@@ -172,8 +172,8 @@ async fn find(
         };
         let is_in_history = gatherer.add_history(history);
         if let Search::Whole(by) = search {
-            // The index is the only source for keys of older servers, and for names other than
-            // labels.
+            // The index is the only source for keys that were stored without a history, and for
+            // names other than labels.
             let needs_index = !is_in_history || by == NamedBy::Key;
             gatherer.add_index(from_index.get(index), needs_index);
         }
@@ -240,7 +240,7 @@ struct Gatherer<'a> {
 
 impl Gatherer<'_> {
     /// Adds the keys in the label's history, and the gap if that history is incomplete. Returns
-    /// whether it also lists our own key, which it does not for a key of an older server.
+    /// whether it also lists our own key, which may have been stored without a history.
     fn add_history(&mut self, history: &Result<LabelGroup, StoreError>) -> bool {
         let Ok(history) = history else {
             self.others.gap = Some(Gap::Unreadable);

@@ -161,8 +161,7 @@ pub(crate) async fn bulk_resolve(
 /// The grounds of a bulk change. `force` overrides the doubt "the service may still be working"
 /// only for a single key.
 ///
-/// Older command lines send a single key as a bulk change too, and their `--force` must still
-/// count.
+/// The command line sends a single key as a bulk change too, and its `--force` must count.
 const fn grounds_of(keys: &[Selected]) -> Grounds {
     if keys.len() == 1 { Grounds::OneKey { despite: Vec::new() } } else { Grounds::Selection }
 }

@@ -34,7 +34,7 @@ const LIFETIME_US: u64 = 3 * DAY_US;
 /// How long an approval can take from reading the proposal to changing the key, with a wide margin.
 const APPROVAL_US: u64 = MINUTE_US;
 
-/// A proposal as the store has it: an array of these three values, which servers of 0.3.0 read too.
+/// A proposal as the store has it: an array of these three values.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(from = "(u64, Vec<String>, Details)", into = "(u64, Vec<String>, Details)")]
 struct StoredProposal {

@@ -11,10 +11,9 @@ use latchkey_api::keys::operations::SeenKey;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_state::Name;
-use latchkey_state::tables::RowChange;
 
 use super::proposal;
-use super::proposal_pointers::{Pointer, table};
+use super::proposal_pointers::table;
 use crate::Admin;
 use crate::http::problem::ApiResult;
 use crate::keys::READ_AT_ONCE;
@@ -78,13 +77,7 @@ async fn follow(
     }
 
     if !admin.settings.read_only {
-        // Older servers use one name for all versions, and may just have written a pointer to the
-        // new version.
-        let delete = |stored: Option<Pointer>, _| match stored {
-            Some(pointer) if pointer.seen == seen => (Some(RowChange::Delete), ()),
-            Some(_) | None => (None, ()),
-        };
-        let _deleted_next_time = table(admin).update(name, delete).await;
+        let _deleted_next_time = table(admin).delete(name).await;
     }
     None
 }

@@ -64,8 +64,7 @@ impl Encoding<Self> for RevokedMarker {
 /// A link as the store has it.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredReportLink {
-    /// Which report it shows. Its `namespace` is always `None`, because servers of 0.3.0 would
-    /// reject that field. All servers take the namespace from `scope`.
+    /// Which report it shows. Its `namespace` is always `None`, because `scope` has the namespace.
     pub(super) query: ReportQuery,
     /// The link's namespace. If none was known, or if 0.3.0 made the link, it has all namespaces in
     /// which its author could change keys.

@@ -98,7 +98,7 @@ fn line(entry: &DuplicateEntry) -> String {
     download::line(&[
         &date_and_time(entry.at_us),
         if is_after_release { "Ran after a release" } else { "May have run twice" },
-        entry.cause_for_scripts(),
+        entry.cause_label(),
         &entry.label,
         &entry.client,
         &entry.rule,

@@ -50,11 +50,8 @@ pub(crate) struct Client {
     pub(crate) name: String,
     /// Many callers have this name, and some have succeeded. A bot may be among them.
     pub(super) is_shared: bool,
-    /// Its gateways may not report what responses mean, so each failed attempt may be an error.
-    pub(super) may_have_outdated_filter: bool,
     /// Responses that show that requests work. Redirects count, because many shops answer a payment
-    /// with one. So do requests behind an older filter, which does not report whether they were
-    /// paid.
+    /// with one.
     pub(crate) successes: Series,
     /// Each [`Setback`], and the [`ATTEMPTS`].
     pub(super) counts: BTreeMap<Statistic, Series>,
@@ -120,9 +117,6 @@ impl Client {
 
     /// Its failures without refusals.
     pub(super) fn errors(&self) -> Series {
-        if self.may_have_outdated_filter {
-            return self.failed().without(&self.refused(), 1);
-        }
         Series::sum_of(&[self.faults(), self.rejected(), self.abandoned()])
     }
 

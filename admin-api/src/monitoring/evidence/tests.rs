@@ -12,7 +12,7 @@ use latchkey_state::statistics::{MissKind, Statistic};
 
 use super::Evidence;
 use super::Level::{self, Act, Note, Urgent};
-use super::series::{STEP_S, Series};
+use super::series::STEP_S;
 use super::traffic::Traffic;
 
 const START_S: u64 = 1_000_000;
@@ -116,19 +116,12 @@ fn a_rule_fails_if_a_tenth_of_its_payments_fail_although_its_successes_hold() {
 }
 
 #[test]
-fn the_500s_behind_an_outdated_filter_are_errors_also_next_to_a_new_one() {
+fn the_500s_that_only_the_server_has_counted_are_errors() {
     let counted_by_server = [Failures, Statistic::UpstreamErrors, Statistic::UnknownWithout4xx];
     assert_eq!(
         healthy_until(13).with(0..13, "shop", 4, &counted_by_server).level(13),
         Some(Urgent)
     );
-}
-
-#[test]
-fn failed_attempts_are_errors_if_no_filter_reports_what_they_mean() {
-    let mut shop = healthy_until(13).with(0..13, "shop", 2, &[Failures]);
-    shop.0.rules.get_mut("payments").unwrap().sure_successes = Series::default();
-    assert_eq!(shop.level(13), Some(Urgent));
 }
 
 #[test]

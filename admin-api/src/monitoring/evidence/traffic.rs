@@ -153,8 +153,8 @@ fn sure_successes(sums: &Sums, client: &Client, at_s: u64) -> u64 {
 
 /// How many further requests in `sums` may have succeeded.
 fn possible_successes(sums: &Sums) -> u64 {
-    // Redirects, and requests behind a filter that reports no results, may be successes. Hang-ups
-    // and failed attempts are not.
+    // Redirects, and requests without a reported result, may be successes. Hang-ups and failed
+    // attempts are not.
     let unsuccessful = sums.count_of(RequestResult::Abandoned) + sums.failed();
     let unclear = sums.outcomes().unclear.saturating_sub(unsuccessful);
 
@@ -204,14 +204,11 @@ impl Traffic {
             join_all(&mut rule.totals, &more.totals);
             join_all(&mut rule.dropped_clients.counts, &more.dropped_clients.counts);
             rule.has_fixed_client |= more.has_fixed_client;
-            let has_only_unclear_successes =
-                rule.successes.total() > 0 && rule.sure_successes.total() == 0;
             for (name, more) in &more.clients {
                 let client = rule.clients.entry(name.clone()).or_default();
                 client.successes.join(&more.successes);
                 join_all(&mut client.counts, &more.counts);
                 client.name.clone_from(name);
-                client.may_have_outdated_filter = has_only_unclear_successes;
                 // `OTHERS` is the name of all clients without statistics of their own.
                 client.is_shared =
                     (rule.has_fixed_client || name == OTHERS) && client.successes.total() > 0;

@@ -24,7 +24,6 @@ use latchkey_state::stores::StoreRisk;
 
 use super::Facts;
 use crate::monitoring::evidence::{Level, RECENT_MINUTES};
-use crate::monitoring::gateways::is_live;
 
 /// The share of conflicts that gets a note, in per cent.
 const CONFLICTS_HIGH: u64 = 10;
@@ -155,11 +154,6 @@ impl Facts {
 
         notes.extend(self.many_conflicts());
         notes.extend(self.store_risk().filter(is_note));
-        if self.workers.iter().any(|worker| is_live(worker) && !worker.reports_results) {
-            let text = "Some gateways have an older filter, so the errors that they decide alone \
-                        are not counted";
-            notes.push(line(FindingKind::Gateways, text.to_owned(), "/gateways", ""));
-        }
         notes
     }
 

@@ -34,8 +34,6 @@ pub(crate) enum LineVerdict {
     Ignored,
     NeedsApproval,
     PaidTwice,
-    /// Older servers cannot read a settlement with this verdict, so they leave it alone. That is
-    /// wanted: they would release the keys that it should only keep.
     ToKeep,
     Kept,
 }

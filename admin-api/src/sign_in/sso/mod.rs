@@ -23,7 +23,6 @@ use crate::http::cookie::SSO;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 use crate::http::visitor::Visitor;
-use crate::settings::Rights;
 
 mod provider;
 
@@ -176,14 +175,10 @@ async fn sign_in(
     let name = crate::auth::names::of_sso_user(&name, &id);
     // The provider has vouched for the user, so they count like the owner of a signed token.
     let is_signed = true;
-    let actor = Actor::new(name.clone(), rights.clone(), is_signed).at(visitor);
+    let actor = Actor::new(name.clone(), rights, is_signed).at(visitor);
     // Store only the groups that give rights. A user can be in hundreds of others.
     groups.retain(|group| !admin.access.rights(std::slice::from_ref(group)).is_empty());
-    // Only older servers read the proof's `rights`, and they know no namespaces. So a user who is
-    // limited to some gets none there.
-    let is_everywhere = rights.iter().all(|rights| rights.namespaces.is_empty());
-    let rights = is_everywhere.then(|| Rights::everywhere(actor.role(), actor.may_see_bodies()));
-    let proof = Proof::Sso { name, rights, groups };
+    let proof = Proof::Sso { name, groups };
 
     let how = "with SSO";
     let session_cookie = begin(admin, visitor, &actor, proof, life.min(LIFE), how).await?;

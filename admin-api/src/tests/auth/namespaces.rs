@@ -125,11 +125,10 @@ fn the_role_of_one_group_does_not_reach_the_namespace_of_another() {
 }
 
 #[tokio::test]
-async fn older_servers_cannot_read_a_token_with_namespaces() {
+async fn only_a_token_with_namespaces_is_stored_with_a_prefix() {
     let world = World::start().await;
     world.for_user("carla", only("cards", Role::Operator)).await;
     for (_, text) in crate::token_texts(&world.driver).await.unwrap() {
-        let is_json = serde_json::from_str::<Value>(text.lines().next().unwrap()).is_ok();
-        assert_eq!(is_json, !text.contains("carla"), "{text}");
+        assert_eq!(text.starts_with("limited "), text.contains("carla"), "{text}");
     }
 }

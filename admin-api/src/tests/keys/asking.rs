@@ -121,7 +121,7 @@ async fn a_trial_leaves_the_key_to_a_person() {
 async fn a_key_with_hold_mentions_asking_only_if_the_server_has_an_address_for_its_rule() {
     let world = server_that_asks().await;
     world.hold("a").await;
-    assert!(detail(&world, "a").await.not_asking_because.unwrap().contains("an older server"));
+    assert!(detail(&world, "a").await.not_asking_because.unwrap().contains("is not stored with"));
     let key = detail(&world.restarted().await, "a").await;
     assert!(key.summary.stuck);
     assert_eq!((key.questions, key.not_asking_because), (None, None));

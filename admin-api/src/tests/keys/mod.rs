@@ -2,7 +2,6 @@
 
 pub(crate) mod approvals;
 pub(crate) mod asking;
-pub(crate) mod deprecated;
 pub(crate) mod doubts;
 pub(crate) mod failures;
 mod headlines;

@@ -301,7 +301,7 @@ async fn invalid_days_are_rejected() {
 }
 
 #[tokio::test]
-async fn people_read_of_a_label_and_the_file_keeps_its_cause_for_scripts() {
+async fn the_list_and_the_file_name_a_shared_label_as_the_cause() {
     let world = World::start().await;
     for name in ["first", "second"] {
         let mut claim = claim(name, OnAmbiguous::Hold, 1);
@@ -317,5 +317,5 @@ async fn people_read_of_a_label_and_the_file_keeps_its_cause_for_scripts() {
         serde_json::from_value(entries(&world, "").await.remove(0)).unwrap();
     assert_eq!(entry.cause_label(), "Another key has the same label or order");
     let causes = column(&world, "/duplicates/csv", "Cause").await;
-    assert_eq!(causes, ["Another key has the same order"]);
+    assert_eq!(causes, [entry.cause_label()]);
 }

@@ -15,17 +15,8 @@ async fn the_retry_after_not_done_is_listed_and_exported_and_raises_no_alarm() {
     assert_eq!(world.get("/duplicates?after_release=true").await["entries"], json!([]));
     run(&world, claim("a", OnAmbiguous::Ask, 2)).await;
 
-    let path = "/duplicates?after_release=true";
-    // The release 0.4.0 calls itself 0.3.0.
-    for (user_agent, cause) in [
-        ("curl/8", "not_done"),
-        ("latchkey-cli/0.5.0", "not_done"),
-        ("latchkey-cli/0.3.0", "release"),
-    ] {
-        let mut request = world.request("GET", path, None);
-        request.headers_mut().insert("user-agent", user_agent.parse().unwrap());
-        assert_eq!(world.send(request).await.json()["entries"][0]["cause"], cause);
-    }
+    let list = world.get("/duplicates?after_release=true").await;
+    assert_eq!(list["entries"][0]["cause"], "not_done");
     let file = world.send(world.request("GET", "/duplicates/csv", None)).await.text;
     assert!(file.contains("Retried after the service said not done,label-of-a,"), "{file}");
     assert_eq!(world.get("/overview").await["duplicates"]["count"], 0);

@@ -52,10 +52,10 @@ async fn drop_new_fields(world: &World) {
 
 #[tokio::test(start_paused = true)]
 async fn a_settlement_stops_with_its_token_and_goes_on_in_the_name_of_whoever_continues_it() {
-    for (is_revoked, is_of_old_server) in [(true, false), (false, false), (true, true)] {
+    for (is_revoked, is_stored_without_proof) in [(true, false), (false, false), (true, true)] {
         let anna = held(0..250).await;
         let path = settle(&anna.for_visitor("lea", 60).await, 250).await;
-        if is_of_old_server {
+        if is_stored_without_proof {
             drop_new_fields(&anna).await;
         }
         work_until(&anna, |it| it["done"] == 200).await;
@@ -169,11 +169,7 @@ async fn a_settlement_of_sso_outlasts_its_session_but_not_the_rights_of_its_grou
             World { plane, ..world.clone() }
         };
         let first = server(everywhere(Role::Operator));
-        let proof = Proof::Sso {
-            name: "otto (SSO 17)".to_owned(),
-            rights: None,
-            groups: vec!["sre".to_owned()],
-        };
+        let proof = Proof::Sso { name: "otto (SSO 17)".to_owned(), groups: vec!["sre".to_owned()] };
         let (signer, life) =
             (defaults().secrets.signer().await, std::time::Duration::from_secs(600));
         let session =

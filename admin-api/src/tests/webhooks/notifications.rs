@@ -211,7 +211,7 @@ async fn only_new_suspected_duplicates_are_announced() {
 }
 
 #[tokio::test]
-async fn the_lifetime_count_of_0_4_hides_no_duplicate_and_stays_as_it_is() {
+async fn a_stored_count_of_all_past_duplicates_hides_no_new_one() {
     let fleet = Fleet::start().await;
     let rows = Table::<Value>::new(fleet.world.driver.side_data(), Collection::Notifications);
     let name = Name(Sha256::digest("latchkey.suspected_duplicates").into());
@@ -221,7 +221,6 @@ async fn the_lifetime_count_of_0_4_hides_no_duplicate_and_stays_as_it_is() {
         fleet.end_unknown(claim("a", OnAmbiguous::Reexecute, execution)).await;
     }
     assert_eq!(fleet.messages_after(0, "suspected_duplicates").await[0]["data"]["new"], 1);
-    assert_eq!(rows.get(name).await.unwrap(), Some(old_row));
 }
 
 #[tokio::test]

@@ -74,10 +74,6 @@ pub struct KeyDetail {
     pub proposal: Option<Proposal>,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
-    /// Deprecated: use `upstream_key`.
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(deprecated, required))]
-    pub derived_key: String,
 }
 
 /// An entry of a key's history.
@@ -127,7 +123,7 @@ pub enum What {
 }
 
 impl Happening {
-    /// What people read. Older servers send only `detail`.
+    /// What people read. That is `detail`, unless there is a `sentence`.
     #[must_use]
     pub fn text(&self) -> &str {
         self.sentence.as_deref().unwrap_or(&self.detail)
@@ -182,8 +178,8 @@ impl What {
     #[must_use]
     pub const fn label(self) -> &'static str {
         match self {
-            Self::Claimed => "Claimed",
-            Self::Renewed => "Lease renewed",
+            Self::Claimed => "Started",
+            Self::Renewed => "Still running",
             Self::Suspected => "May have run twice",
             Self::Retryable => "Waiting for retry",
             Self::Held => "Needs decision",

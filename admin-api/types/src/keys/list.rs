@@ -93,9 +93,6 @@ pub struct KeyQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 10_000))]
     pub limit: Option<usize>,
-    /// Deprecated: use `page`. The `next` of the page before.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cursor: Option<String>,
 }
 
 /// What keys are sorted by.
@@ -141,14 +138,6 @@ pub struct KeyPage {
     pub more: bool,
     /// The store's time, in µs since the Unix epoch. Ages are counted from it.
     pub now_us: u64,
-    /// Deprecated: use `page`. The `cursor` of the next page. None on the last page, and with `sort`
-    /// or `reverse`.
-    #[cfg_attr(feature = "openapi", schema(deprecated))]
-    pub next: Option<String>,
-    /// Deprecated: use `total`. How many keys the server looked at.
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(deprecated, required))]
-    pub scanned: usize,
 }
 
 /// Numbers of keys, the largest first. Each group counts the keys that match all other filters.

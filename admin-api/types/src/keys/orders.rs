@@ -21,10 +21,9 @@ pub struct OrderTry {
     pub upstream_key: String,
     /// The `Idempotency-Fence` of its latest attempt, or a higher number.
     pub fence: u64,
-    /// Whether this try has paid. None only from older servers.
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<Headline>))]
-    pub headline: Option<Open<Headline>>,
+    /// Whether this try has paid.
+    #[cfg_attr(feature = "openapi", schema(value_type = Headline))]
+    pub headline: Open<Headline>,
     /// `running`, `unknown`, `waits_for_retry`, `succeeded` or `declined`. A try whose gateway is lost is `unknown`.
     pub standing: String,
     /// The status of its result, or else of its last attempt.

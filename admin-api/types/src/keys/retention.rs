@@ -70,8 +70,7 @@ impl KeySummary {
     /// [`EXPIRY_WARNING_US`] of `now_us`.
     #[must_use]
     pub fn expiry_warning(&self, now_us: u64) -> Option<String> {
-        // Older servers do not send the time in lists.
-        if !self.stuck || self.expires_at_us == 0 {
+        if !self.stuck {
             return None;
         }
 

@@ -99,7 +99,7 @@ pub struct StoredErrors {
 pub enum SkipReason {
     /// An operator or the service has resolved the key.
     Resolved,
-    /// An attempt may have had an effect, or an older version has stored the response.
+    /// An attempt may have had an effect, or the stored key does not rule that out.
     MayHaveActed,
     /// The redirect has another `Location`.
     OtherLocation,

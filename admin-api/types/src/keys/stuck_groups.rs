@@ -167,7 +167,6 @@ impl StuckGroup {
             from_us: Some(self.from_us),
             until_us: Some(self.until_us),
             page: None,
-            cursor: None,
             ..list.clone()
         }
     }

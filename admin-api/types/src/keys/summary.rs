@@ -88,10 +88,9 @@ pub struct KeySummary {
     pub request: String,
     /// The latest request's id in logs and traces. Empty if it has none.
     pub request_id: String,
-    /// Whether it went through. An order's headline speaks for all of its tries. None only from older servers.
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<Headline>))]
-    pub headline: Option<Open<Headline>>,
+    /// Whether it went through. An order's headline speaks for all of its tries.
+    #[cfg_attr(feature = "openapi", schema(value_type = Headline))]
+    pub headline: Open<Headline>,
     /// The state, which says what the next retry gets.
     #[cfg_attr(feature = "openapi", schema(value_type = KeyState))]
     pub state: Open<KeyState>,
@@ -128,8 +127,7 @@ pub struct KeySummary {
     pub suspected_duplicate: bool,
     /// The number of the latest attempt, from 1.
     pub attempt: u32,
-    /// When the latest attempt began, in µs since the Unix epoch. 0 only from older servers.
-    #[serde(default)]
+    /// When the latest attempt began, in µs since the Unix epoch.
     pub attempt_at_us: u64,
     /// Whether an attempt before the latest one may have had an effect.
     #[serde(default)]
@@ -147,8 +145,6 @@ pub struct KeySummary {
     /// When the key last changed, in µs since the Unix epoch.
     pub changed_at_us: u64,
     /// When the key expires, in µs since the Unix epoch. After that, a retry runs as a new request.
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(required))]
     pub expires_at_us: u64,
     /// If you resolve the key, retries get your result for at least this long, in µs.
     #[serde(default)]
@@ -168,10 +164,6 @@ pub struct KeySummary {
     /// A number that increases with every change of the key, except renewals. Send it with a
     /// change, in `seen`.
     pub revision: u64,
-    /// Deprecated: use `key`. Its first characters.
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(deprecated, required))]
-    pub key_prefix: String,
 }
 
 /// The fewest digits by which an identity is found. An order number must not match one by chance.
@@ -236,16 +228,16 @@ impl KeySummary {
         name.map_or(start, String::as_str)
     }
 
-    /// The name of its headline that people see. Empty if an older server has sent none.
+    /// The name of its headline that people see.
     #[must_use]
     pub fn headline_label(&self) -> &'static str {
-        self.headline.map_or("", |headline| headline.text(Headline::label))
+        self.headline.text(Headline::label)
     }
 
     /// What its headline means, in sentences. `None` if this version does not know the headline.
     #[must_use]
     pub fn headline_meaning(&self) -> Option<&'static str> {
-        Some(self.headline?.known()?.meaning(self.is_order))
+        Some(self.headline.known()?.meaning(self.is_order))
     }
 
     /// The name of its state that people see. A proposal comes first, because it waits for a person.
@@ -258,8 +250,7 @@ impl KeySummary {
         }
     }
 
-    /// The same for the command line. A script that looks for "Needs decision" must also find a held key
-    /// with a proposal.
+    /// The name of its state, also if a proposal waits.
     #[must_use]
     pub fn state_label_without_proposal(&self) -> &'static str {
         if self.asking { ASKING_LABEL } else { self.state.text(KeyState::label) }

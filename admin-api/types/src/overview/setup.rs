@@ -11,7 +11,7 @@ pub const RENEWED_EVERY_S: u64 = 3;
 pub struct Setup {
     /// The store's time.
     pub now_us: u64,
-    /// The servers of the last minute. Those up to 0.6.0 are missing.
+    /// The servers of the last minute.
     pub servers: Vec<ServerSetup>,
     /// The size of the store. 0 if it does not tell.
     pub used_bytes: u64,

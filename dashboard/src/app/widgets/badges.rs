@@ -34,7 +34,7 @@ pub(crate) fn StateBadge(state: KeyState) -> impl IntoView {
 #[component]
 pub(crate) fn HeadlineBadge(
     /// As the server has sent it.
-    headline: Option<Open<Headline>>,
+    headline: Open<Headline>,
 ) -> impl IntoView {
     let known = headline::known(headline);
     view! { <Badge text=known.label() tone=headline::tone(known) icon=icons::of_headline(known) /> }

@@ -29,7 +29,7 @@ pub fn keys_file(keys: &[KeySummary], write_time: fn(u64) -> String) -> String {
         let cells: [&str; HEADS.len()] = [
             &key.label,
             &key.upstream_key,
-            key.headline.map_or("", |headline| headline.name()),
+            key.headline.name(),
             key.state.name(),
             key.cause.map_or("", |cause| cause.name()),
             &key.last_status.map(|status| status.to_string()).unwrap_or_default(),
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn the_file_has_upstream_keys_but_no_formula_and_no_clients_key() {
-        let (label, headline) = ("=1+1".to_owned(), Some(Headline::Unknown.into()));
+        let (label, headline) = ("=1+1".to_owned(), Headline::Unknown.into());
         let file =
             keys_file(&[KeySummary { label, headline, ..key("0a", KeyState::Held) }], |at_us| {
                 at_us.to_string()

@@ -9,8 +9,8 @@ use crate::logic::words::Tone;
 
 /// The headline in a response. One that this version cannot read is unknown.
 #[must_use]
-pub fn known(headline: Option<Open<Headline>>) -> Headline {
-    headline.and_then(Open::known).unwrap_or(Headline::Unknown)
+pub fn known(headline: Open<Headline>) -> Headline {
+    headline.known().unwrap_or(Headline::Unknown)
 }
 
 /// How good a headline is. Only a success is green.
@@ -80,7 +80,7 @@ mod tests {
         let good: Vec<_> =
             Headline::all().filter(|headline| tone(*headline) == Tone::Good).collect();
         assert_eq!(good, [Headline::Succeeded]);
-        assert_eq!(known(Some(Open::Unknown("refunded"))), Headline::Unknown);
+        assert_eq!(known(Open::Unknown("refunded")), Headline::Unknown);
     }
 
     #[test]

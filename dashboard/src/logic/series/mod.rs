@@ -14,7 +14,6 @@ use latchkey_api::statistics::{Statistics, Sums, Whole};
 
 mod shares;
 
-pub use super::deprecated::count_of;
 pub use shares::{percent, rate, share};
 
 /// How long a span may wait for its `results`, which gateways report later, in s.
@@ -80,8 +79,8 @@ pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -
         // Servers up to 0.5.0 stored no `results` (what each client got), so derive them from the
         // other sums. A span is that old if it ends well before the first span with results. A
         // later span without results only waits for its gateway's report.
-        let is_from_old_server = span.start_s + width_s + REPORT_DELAY_S <= first_results_s;
-        if is_from_old_server {
+        let is_stored_without_results = span.start_s + width_s + REPORT_DELAY_S <= first_results_s;
+        if is_stored_without_results {
             span_sums.derive_missing_results();
         }
         point.join(&span_sums);

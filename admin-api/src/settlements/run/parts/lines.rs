@@ -68,7 +68,7 @@ pub(crate) struct Step {
     /// Whether an operator has selected the key. Otherwise a line of a file names it.
     #[serde(default)]
     pub(crate) is_selected: bool,
-    /// Whether it also changes a key whose request is running. Older servers skip such a key.
+    /// Whether it also changes a key whose request is running.
     #[serde(default)]
     pub(crate) force: bool,
     /// For how many days the key is kept, if the step decides nothing.

@@ -28,7 +28,7 @@ const ANONYMOUS: &str = "";
 /// The identities under which `keys`, or an order named by the query, may be stored. Each client
 /// that was active in the last day is tried in each namespace.
 ///
-/// The identity of a webhook's event can depend on more than that, so older versions stored aliases
+/// The identity of a webhook's event can depend on more than that, so the store can have aliases
 /// for those. `open` has keys without a final result or with a waiting proposal, which the search
 /// has read already. Only their namespaces are used.
 ///
