@@ -371,7 +371,7 @@ spec:
       image:
         # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
         # This placeholder cannot be pulled. If you apply it, guarded requests fail.
-        url: "registry.invalid/filter:0.9.0" # CHANGE
+        url: "registry.invalid/filter:0.10.0" # CHANGE
         # If your registry needs a login, name a Secret from `kubectl create secret docker-registry`.
         # pullSecretRef: { name: latchkey-registry }
     env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }

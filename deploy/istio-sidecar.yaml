@@ -91,7 +91,7 @@ spec:
               runtime: envoy.wasm.runtime.v8
               # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
               # This placeholder cannot be pulled. If you apply it, guarded requests fail.
-              code: { remote: { http_uri: { uri: "oci://registry.invalid/filter:0.9.0", timeout: 30s } } } # CHANGE
+              code: { remote: { http_uri: { uri: "oci://registry.invalid/filter:0.10.0", timeout: 30s } } } # CHANGE
               environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
             configuration:
               "@type": type.googleapis.com/google.protobuf.StringValue
@@ -117,7 +117,7 @@ spec:
     patch:
       operation: ADD
       # CHANGE: the image's name is only a label here.
-      value: { name: &vm "latchkey-vm oci://registry.invalid/filter:0.9.0 LATCHKEY_SECRET LATCHKEY_TOKEN", typed_config: *filter }
+      value: { name: &vm "latchkey-vm oci://registry.invalid/filter:0.10.0 LATCHKEY_SECRET LATCHKEY_TOKEN", typed_config: *filter }
   - applyTo: LISTENER
     match: { context: SIDECAR_INBOUND }
     patch:

@@ -84,7 +84,6 @@ pub use http::client::PrivateAuthorities;
 pub use http::visitor::{LOCAL_NAME, Peer};
 pub use keys::expiries::audit_expiries;
 pub use keys::open::OPEN_READ_MAX;
-pub use keys::operations::proposal::id as proposal_id;
 pub use keys::questions::Asker;
 pub use monitoring::client_reports::links::id as report_link_id;
 pub use monitoring::data_loss::{

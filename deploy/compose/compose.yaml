@@ -8,7 +8,7 @@ services:
     build:
       dockerfile_inline: |
         FROM envoyproxy/envoy:v1.40.0
-        COPY --chmod=755 latchkey-0.9.0-linux-* /usr/bin/latchkey
+        COPY --chmod=755 latchkey-0.10.0-linux-* /usr/bin/latchkey
     user: envoy
     entrypoint: [ sh, -c ]
     command: # CHANGE: --upstream is your service.
@@ -48,7 +48,7 @@ services:
 
   latchkey: # It starts when a token for its dashboard exists. docs/server-details.md says how to create one.
     # `docker load` gives the packed image this name.
-    image: registry.invalid/latchkey:0.9.0
+    image: registry.invalid/latchkey:0.10.0
     pull_policy: never
     environment:
       LATCHKEY_LISTEN: 0.0.0.0:7070

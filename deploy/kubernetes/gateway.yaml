@@ -34,7 +34,7 @@ spec:
       initContainers:
       # The filter is too large for a ConfigMap. To upgrade the filter, upgrade your servers, and then change this tag.
       - name: filter
-        image: registry.invalid/latchkey:0.9.0
+        image: registry.invalid/latchkey:0.10.0
         args: [ envoy-config, --filter, /filter/latchkey_plugin.wasm, --write ]
         volumeMounts: [ { name: filter, mountPath: /filter } ]
         resources:

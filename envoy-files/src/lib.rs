@@ -53,7 +53,7 @@ pub use input::{Document, InputError};
 pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
 pub use lint::{Lint, RESTART, Severity};
 pub use network::Network;
-pub use output::{EXIT_UNUSABLE, Output, as_lines, brief, human, json, report, report_for_people};
+pub use output::{EXIT_UNUSABLE, Output, as_lines, brief, human, json, report};
 pub use rules::flags::OrderFlags;
 pub use source::read_resources;
 pub use write::{

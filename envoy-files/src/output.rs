@@ -50,19 +50,13 @@ pub fn as_lines(notes: &[impl Display]) -> String {
     text
 }
 
-/// The routes and then the findings, as text.
+/// The routes and then the findings, as text. It leaves out the note that orders need storage,
+/// because `check --production` judges the store's room.
 #[must_use]
 pub fn report(findings: &Findings) -> String {
-    findings.routes.to_string() + &human(findings)
-}
-
-/// [`report`] for a terminal: the routes in plainer words, and without the note that orders need
-/// storage. `check --production` judges the store's room instead.
-#[must_use]
-pub fn report_for_people(findings: &Findings) -> String {
     let mut findings = findings.clone();
     findings.remove(Lint::OrdersNeedStorage);
-    format!("{:#}{}", findings.routes, human(&findings))
+    format!("{}{}", findings.routes, human(&findings))
 }
 
 /// The findings as text.

@@ -150,7 +150,7 @@ fn explain_takes_a_name_as_people_paste_it_and_suggests_one_after_a_typo() {
         ("key-reused", 0, "Status 422"),
         ("error[failure-policy-open]", 0, "What to do"),
         ("still-working", 0, "five minutes"),
-        ("LatchkeyMustAct", 0, "latchkey status"),
+        ("LatchkeyUrgentFinding", 0, "latchkey status"),
         ("rules[2].execute.timeout_ms", 0, "whole response"),
         ("--store-must-exist", 0, "LATCHKEY_STORE_MUST_EXIST"),
         ("stuk_keys", 2, "Did you mean stuck_keys"),

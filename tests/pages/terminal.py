@@ -1,4 +1,4 @@
-"""Runs a command with a terminal for its output, because `latchkey` prints other words for people than for scripts."""
+"""Runs a command with a terminal for its output, because only then does `latchkey` print all of its hints."""
 
 import os
 import subprocess

@@ -37,7 +37,7 @@ struct Group {
     namespace: String,
     configuration_hash: String,
     filter_version: String,
-    /// Whether the filter reports what each request got. Servers on the same store read it.
+    /// Always true, as in a gateway's own description. Servers on the same store expect it.
     reports_results: bool,
     /// Which rules enforce, and which only observe. `None` until a worker has said so.
     rules: Option<RuleModes>,
@@ -98,7 +98,6 @@ pub(super) async fn read(
             configuration_hash: group.configuration_hash.clone(),
             namespace: group.namespace.clone(),
             rules: rules.clone(),
-            reports_results: group.reports_results,
             executions_in_flight: worker.executions,
             last_seen: instant(worker.last_s),
             first_seen: instant(worker.first_s),
@@ -150,7 +149,7 @@ fn add(groups: &mut Vec<Group>, seen: &GatewaySeen, now_s: u64) {
             namespace: seen.namespace.clone(),
             configuration_hash: seen.configuration_hash.clone(),
             filter_version: seen.filter_version.clone(),
-            reports_results: seen.reports_results,
+            reports_results: true,
             ..Group::default()
         });
     }

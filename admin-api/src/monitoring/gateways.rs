@@ -212,7 +212,6 @@ mod tests {
                     enforcing: vec![rule.to_owned()],
                     observing: Vec::new(),
                 })),
-                reports_results: true,
                 executions_in_flight: 0,
                 last_seen: instant(end_s),
                 first_seen: instant(start_s),

@@ -60,7 +60,7 @@ pub(crate) mod tests {
         let worker = |node: &str, hash: &str, live| GatewayWorker {
             node: node.to_owned(),
             worker: "0".to_owned(),
-            filter_version: "0.1.0".to_owned(),
+            filter_version: "1.2.3".to_owned(),
             configuration_hash: hash.to_owned(),
             executions_in_flight: 2,
             silent_s: 0,

@@ -112,7 +112,7 @@ impl fmt::Display for RouteList {
                 name => writeln!(f, "Routes of the listener `{name}`:")?,
             }
             let mut rows = vec![["HOSTS", "REQUESTS", "COVERAGE", "RULE"].map(str::to_owned)];
-            rows.extend(routes.iter().map(|route| route.cells(f.alternate())));
+            rows.extend(routes.iter().map(|route| route.cells()));
             let widths = [0, 1, 2].map(|column| {
                 let widths = rows.iter().map(|row| row[column].chars().count());
                 widths.max().unwrap_or_default().min(COLUMN_CHARACTERS_MAX)
@@ -136,23 +136,17 @@ impl fmt::Display for RouteList {
 }
 
 impl ListedRoute {
-    fn cells(&self, is_for_people: bool) -> [String; 4] {
+    fn cells(&self) -> [String; 4] {
         let coverage = match self.coverage {
-            Coverage::PartlyGuarded if is_for_people => "guarded as listed",
-            Coverage::PartlyObserved if is_for_people => "observed as listed",
-            Coverage::PartlyGuarded => "partly guarded",
+            Coverage::PartlyGuarded => "guarded as listed",
+            Coverage::PartlyObserved => "observed as listed",
             Coverage::Guarded => "guarded",
-            Coverage::PartlyObserved => "partly observed",
             Coverage::Observed => "observed",
             Coverage::Unguarded => "unguarded",
             Coverage::Shadowed => "shadowed",
             Coverage::NotJudged => "not judged",
         };
-        let mut rules: Vec<String> = self
-            .rules
-            .iter()
-            .map(|rule| if is_for_people { format!("{rule:#}") } else { rule.to_string() })
-            .collect();
+        let mut rules: Vec<String> = self.rules.iter().map(ListedRule::to_string).collect();
         if self.rejects_unmatched {
             rules.push("unsafe requests without a rule are rejected".to_owned());
         }
@@ -162,12 +156,8 @@ impl ListedRoute {
 
 impl fmt::Display for ListedRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, mode, execute, .. } = self;
-        match (f.alternate(), self.methods.join(", ")) {
-            (true, methods) if *mode == "observe" => write!(f, "{name} observes {methods}")?,
-            (true, methods) => write!(f, "{name} guards {methods}")?,
-            (false, methods) => write!(f, "{name} ({mode}, {execute}) for {methods}")?,
-        }
+        let verb = if self.mode == "observe" { "observes" } else { "guards" };
+        write!(f, "{} {verb} {}", self.name, self.methods.join(", "))?;
         if !self.only_paths.is_empty() {
             write!(f, " {}", some_of(&self.only_paths))?;
         }

@@ -69,16 +69,16 @@ fn lists_each_route_with_its_rule() {
         report(&gateway("paths: [/payments, /v1/refunds/, /v2/refunds]", &routes).findings());
     insta::assert_snapshot!(text, @"
     Routes of the listener `ingress`:
-      HOSTS  REQUESTS                  COVERAGE        RULE
+      HOSTS  REQUESTS                  COVERAGE           RULE
       *      GET /payments*            unguarded
       *      /payments/test*           unguarded
-      *      /payments* (conditional)  guarded         payments (enforce, direct) for POST
-      *      /payments*                guarded         payments (enforce, direct) for POST
+      *      /payments* (conditional)  guarded            payments guards POST
+      *      /payments*                guarded            payments guards POST
       *      /payments/old             shadowed
-      *      ~/orders/[0-9]+/pay       guarded         payments (enforce, direct) for POST
-      *      /v1/{kind}/*              partly guarded  payments (enforce, direct) for POST /v1/refunds/*
-      *      /v2, /v2/*                partly guarded  payments (enforce, direct) for POST /v2/refunds*
-      *      /*                        partly guarded  payments (enforce, direct) for POST /v1/refunds/*
+      *      ~/orders/[0-9]+/pay       guarded            payments guards POST
+      *      /v1/{kind}/*              guarded as listed  payments guards POST /v1/refunds/*
+      *      /v2, /v2/*                guarded as listed  payments guards POST /v2/refunds*
+      *      /*                        guarded as listed  payments guards POST /v1/refunds/*
 
     0 errors, 0 warnings, 0 notes
     ");
@@ -119,7 +119,7 @@ fn a_huge_list_is_cut_and_keeps_the_guarded_routes() {
     let found = it.findings();
     let text = report(&found);
     assert!(text.lines().count() < 110 && text.contains("Routes not shown: 2001."), "{text}");
-    assert!(text.contains("payments (enforce, direct) for POST"), "{text}");
+    assert!(text.contains("payments guards POST"), "{text}");
     let output: Value = serde_json::from_str(&latchkey_envoy_files::json(&found)).unwrap();
     assert_eq!(output["routes"][1_999]["coverage"], "guarded");
     assert_eq!(output["routes_omitted"], 101);

@@ -228,7 +228,7 @@ fn each_rule_with_a_condition_is_reached_and_guards_a_part_of_its_route() {
     let text = report(&found);
     assert_eq!(ids(&found), [""; 0]);
     assert!(
-        text.contains("partly guarded") && text.contains("depending on body:op; b ("),
+        text.contains("guarded as listed") && text.contains("depending on body:op; b guards"),
         "{text}"
     );
 }

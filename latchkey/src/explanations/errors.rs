@@ -116,7 +116,6 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
 pub(super) const fn admin_remedy(code: Code) -> &'static str {
     match code {
         Code::BadRequest => "Correct the parameter that `detail` names.",
-        Code::BadCursor => "Begin the list again, without a cursor.",
         Code::Unauthenticated => "Sign in again, or create a token with `latchkey token create`.",
         Code::Forbidden => {
             "Ask for a token with the role and the namespace that you need. `latchkey me` shows \
@@ -132,7 +131,6 @@ pub(super) const fn admin_remedy(code: Code) -> &'static str {
         Code::NoSecret => {
             "Give the server the gateways' secret, in `LATCHKEY_SECRET` or `secret_file`."
         }
-        Code::Gone => "Use the call that `detail` names.",
         Code::TooLarge => "Send less at a time.",
         Code::UnsupportedMediaType => "Send `Content-Type: application/json`.",
         Code::WrongHost => "Add the name that you call to `admin_hosts`.",

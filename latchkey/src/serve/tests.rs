@@ -50,7 +50,7 @@ async fn liveness_is_the_process_and_readiness_is_the_store() {
     health.note(Ok(()), Instant::now());
     assert_eq!(get(routes.clone(), "/readyz").await.0, StatusCode::OK);
     assert_eq!(get(routes.clone(), "/nowhere").await.0, StatusCode::NOT_FOUND);
-    let (status, body) = get(routes, "/state/v1/batch").await;
+    let (status, body) = get(routes, "/state/v2/batch").await;
     assert_eq!(status, StatusCode::METHOD_NOT_ALLOWED);
     assert!(body.starts_with('{'), "problems everywhere: {body}");
 }

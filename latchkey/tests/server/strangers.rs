@@ -39,7 +39,7 @@ fn begin(at: SocketAddr) -> Vec<TcpStream> {
 
 /// Sends an empty batch, and reads the start of the response.
 fn call(gateway: &mut TcpStream) {
-    let head = "POST /state/v1/batch HTTP/1.1\r\nhost: latchkey\r\n\
+    let head = "POST /state/v2/batch HTTP/1.1\r\nhost: latchkey\r\n\
                 content-type: application/x-protobuf\r\ncontent-length: 0\r\n\r\n";
     gateway.write_all(head.as_bytes()).unwrap();
     let mut response = [0; 4096];

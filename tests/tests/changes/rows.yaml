@@ -174,7 +174,7 @@
 - change: "API keys, if `client.header` is the API key. The path with `scope: endpoint`, or the host with `scope: url`. Envoy skips the filter."
   keys: run-again
   unseen: true
-  advice: Give clients [stable names](filter.md#who-the-client-is). Let them retry at the old address. To find a missing filter, compare Envoy's files.
+  advice: Give clients [stable names](identify.md). Let them retry at the old address. To find a missing filter, compare Envoy's files.
   rows:
     new API key as the client:
       both: { client: { header: x-api-key }, envoy: { replace: { "hide_credentials: true": "hide_credentials: false" } } }

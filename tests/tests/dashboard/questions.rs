@@ -93,11 +93,11 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
 
         let identity = visit.identity(act, &anna.token, "asked-about").await?;
         let list = command_line(&visit.url, &anna.token, &["keys", "list"])?;
-        ensure!(list.contains("Asking the service"), "{list}");
+        ensure!(list.contains("Wait for answer"), "{list}");
         let list = command_line(&visit.url, &anna.token, &["keys", "list", "--asking"])?;
         ensure!(list.contains("asked-about") && !list.contains("no-address"), "{list}");
         let page = command_line(&visit.url, &anna.token, &["keys", "show", &identity])?;
-        for part in ["Asking the service", "Still working", MARKUP] {
+        for part in ["is asking your service", "Still working", MARKUP] {
             ensure!(page.contains(part), "{part}: {page}");
         }
 

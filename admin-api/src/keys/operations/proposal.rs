@@ -117,7 +117,7 @@ pub(super) enum Removal {
 /// A proposal's id: a digest of all that it says. It is long enough that its author cannot make two
 /// with one id.
 #[must_use]
-pub fn id(proposal: &Proposal) -> String {
+pub(crate) fn id(proposal: &Proposal) -> String {
     let content = Proposal { id: String::new(), ..proposal.clone() };
     // Texts and numbers serialise.
     let digest = Sha256::digest(serde_json::to_vec(&content).unwrap_or_default());

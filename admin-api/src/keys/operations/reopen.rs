@@ -20,7 +20,7 @@ use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
 use latchkey_api::keys::orders::{Reopen, UPSTREAM_KEY_MAX};
 use latchkey_core::key::identity::Identity;
 use latchkey_state::endpoint::STORE_TIMEOUT;
-use latchkey_state::reports::observations;
+use latchkey_state::old_records::observed_payments;
 use tokio::time::{Instant, timeout};
 
 use super::command::late;
@@ -155,8 +155,7 @@ async fn find_among(
         // must not be reopened.
         if named.is_observed() && named.try_key().is_none() {
             let namespace = &record.subject.namespace;
-            let payments =
-                observations::deprecated::payments(&admin.driver, namespace, identity).await?;
+            let payments = observed_payments(&admin.driver, namespace, identity).await?;
             if payments > 1 {
                 return Err(ApiError::unprocessable(HAS_UNLISTED_PAYMENTS));
             }

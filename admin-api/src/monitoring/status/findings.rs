@@ -196,7 +196,6 @@ impl Facts {
                 ),
                 "Set that policy to noeviction. Retries of deleted keys can run again.",
             ),
-            StoreRisk::HasEvicted => return None,
             StoreRisk::UnknownPolicy => (
                 "Redis may delete keys when its memory is full: Latchkey may not read its \
                  maxmemory-policy"

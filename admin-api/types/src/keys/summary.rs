@@ -245,15 +245,11 @@ impl KeySummary {
     pub fn state_label(&self) -> &'static str {
         if self.proposed_by.is_some() {
             APPROVAL_LABEL
+        } else if self.asking {
+            ASKING_LABEL
         } else {
-            self.state_label_without_proposal()
+            self.state.text(KeyState::label)
         }
-    }
-
-    /// The name of its state, also if a proposal waits.
-    #[must_use]
-    pub fn state_label_without_proposal(&self) -> &'static str {
-        if self.asking { ASKING_LABEL } else { self.state.text(KeyState::label) }
     }
 
     /// Whether this is neither an order nor a session, which has no upstream key.

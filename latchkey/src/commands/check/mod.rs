@@ -7,9 +7,7 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::Args;
-use latchkey_envoy_files::{
-    InputError, Network, Output, findings_in_files, json, report_for_people,
-};
+use latchkey_envoy_files::{InputError, Network, Output, findings_in_files, json, report};
 
 use crate::output::is_terminal;
 
@@ -107,7 +105,7 @@ fn check_files(arguments: &CheckArguments, network: Network) -> Result<Output, I
         [&arguments.filter, &arguments.envoy, &arguments.against].map(Option::as_deref);
     let findings = findings_in_files(filter, envoy, &arguments.resources, old, network)?;
 
-    let stdout = if arguments.json { json(&findings) } else { report_for_people(&findings) };
+    let stdout = if arguments.json { json(&findings) } else { report(&findings) };
     let code = findings.exit_code(arguments.strict);
 
     // A CI job may treat any text on standard error as a failure. So a check that passes shows the

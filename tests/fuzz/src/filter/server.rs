@@ -12,7 +12,10 @@ pub(super) fn answer(server: &MemoryServer, call: &Call) -> Upstream {
     if header(&call.headers, ":path") == Some(b"/state/v1/observations") {
         let taken = wire::Observations::decode(&call.body[..]).expect("valid observations");
         let events = taken.refusals.len() + taken.differing_events.len();
-        let reports = taken.observations.len() + taken.waited.len() + taken.results.len() + events;
+        let reports = taken.observations.len()
+            + taken.waited.len()
+            + usize::from(taken.results.is_some())
+            + events;
         let is_sign_of_life = !taken.worker.is_empty();
         assert!(reports + taken.lost.len() > 0 || is_sign_of_life, "a call that tells nothing");
         let reply = wire::ObservationsReply { counts_once: true };
