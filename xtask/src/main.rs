@@ -105,6 +105,7 @@ Latchkey's commands
 
   cargo xtask record VERSION
         Records this commit as a release in tests/released: its names, its behaviour and its stores.
+        Of the release before, only the stores stay.
 
   cargo xtask tool NAME
   cargo xtask tool envoy VERSION

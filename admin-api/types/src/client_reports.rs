@@ -110,7 +110,7 @@ pub struct ReportLinkInfo {
     pub id: String,
     /// The client's name. Empty for anonymous clients.
     pub client: String,
-    /// The namespace that the link shows. None if an outdated server made it, or no gateway had connected yet.
+    /// The namespace that the link shows. None if it is not known, as when no gateway had connected yet.
     pub namespace: Option<String>,
     /// Who created it.
     pub actor: String,

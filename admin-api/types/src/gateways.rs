@@ -37,7 +37,7 @@ pub struct GatewayList {
     pub rules: Vec<GatewayRule>,
 }
 
-/// A rule in one mode. During a rollout, a rule can be listed with both modes. Outdated filters name no rules.
+/// A rule in one mode. During a rollout, a rule can be listed with both modes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GatewayRule {

@@ -87,7 +87,7 @@ fn excluding_a_dotted_json_member_changes_the_checksum_of_the_fingerprint_settin
     };
     let (dotted, plain) = (offered(br#"{"meta.ts": 1}"#), offered(BASE.body));
     let (stored_checksum, stored_digest) = dotted[0];
-    assert_ne!(stored_checksum, recipe.checksum(), "0.4.0 would see a reused key");
+    assert_ne!(stored_checksum, recipe.checksum(), "other fingerprints need another checksum");
     assert!(dotted.contains(&(recipe.checksum(), stored_digest)), "0.5.0 has stored this");
     assert_eq!([plain[0].0, plain[1].0], [recipe.checksum(), stored_checksum]);
 }

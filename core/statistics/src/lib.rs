@@ -204,7 +204,7 @@ statistics! {
         /// Calls of gateways that servers rejected for their token or certificate. They are not counted by rule.
         #[serde(default)]
         rejected_calls: RejectedCalls = 55,
-        /// The part of the result `executed` that has succeeded. Outdated filters report none of these parts.
+        /// The part of the result `executed` that has succeeded.
         #[serde(default, skip_serializing_if = "is_zero")]
         succeeded: Succeeded = 88,
         /// The part of `executed` that the service has accepted, as with a 202.

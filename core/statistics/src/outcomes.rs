@@ -27,7 +27,7 @@ pub struct Outcomes {
     pub stopped_retries: u64,
     /// Requests that did not run again: they got a replay, or an error that stops a duplicate.
     pub duplicates_stopped: u64,
-    /// Requests whose client hung up, that got a redirect of unknown meaning, or that ran behind an outdated filter.
+    /// Requests whose client hung up, or that got a redirect of unknown meaning.
     pub unclear: u64,
 }
 

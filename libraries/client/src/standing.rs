@@ -30,7 +30,7 @@ pub enum KeyStanding {
 impl KeyStanding {
     /// Reads `Idempotency-Key-Standing` from a response's headers.
     ///
-    /// An ordinary success or decline has no standing, and older releases of Latchkey send none.
+    /// An ordinary success or decline has no standing.
     /// A value that this library does not know is `Unknown`, so that it never passes for a success.
     #[must_use]
     pub fn of(headers: &HeaderMap) -> Option<Self> {

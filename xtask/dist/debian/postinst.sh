@@ -3,7 +3,7 @@
 set -e
 [ "$1" = configure ] || exit 0
 
-# Stop first: up to 0.7.0, a running server has a dynamic user, which occupies the name `latchkey`.
+# Stop first: a server with its data in the private folder has a dynamic user, which occupies the name `latchkey`.
 state=inactive
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload

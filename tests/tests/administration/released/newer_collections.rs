@@ -83,8 +83,8 @@ impl Past {
         let answer = json!({ "answer": "not_done", "is_trial": true });
         has(&asked["questions"], &json!({ "answers": [answer] }))?;
 
-        // The release has told people of the first duplicate. 0.4.0 stored only a count, which names no entry.
-        let new = if self.text("key_prefix").starts_with("0.4.") { 2 } else { 1 };
+        // The release has told people of the first duplicate. Before 0.6.0, it noted that in a row that is not read.
+        let new = if self.has_a_shop() { 1 } else { 2 };
         // Since 0.6.0, the list also has the key and the order that ran twice in observe mode.
         let observed = if self.has_a_shop() { 2 } else { 0 };
         let message = notifications.first_of("latchkey.suspected_duplicates").await?;
