@@ -147,10 +147,10 @@ fn errors_name_the_place() {
         error(None, Some(&nothing.0.to_string())),
     ];
     insta::assert_snapshot!(errors.join("\n"), @"
-    filter.json:12: rules[0].lease_ms: 1 is out of range; it must be from 4000 to 3600000
+    filter.json:12: rules[0].lease_ms: 1 is out of range; it must be from 5000 to 3600000
     filter.json: EOF while parsing an object at line 1 column 1
     envoy.yaml: unclosed bracket '[' at line 1, column 4
-    envoy.yaml:1: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.configuration.value: rules[0].lease_ms: 1 is out of range; it must be from 4000 to 3600000
+    envoy.yaml:1: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.configuration.value: rules[0].lease_ms: 1 is out of range; it must be from 5000 to 3600000
     envoy.yaml:1: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config: the filter has no configuration. Pass it as a file
     ");
 }
