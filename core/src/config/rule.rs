@@ -174,6 +174,8 @@ pub struct ResponseRule {
     pub errors: ErrorFormat,
     /// Request headers that every response repeats, in lower case.
     pub echo: Vec<String>,
+    /// Whether the rule has `one_at_a_time`, so that no error may invite a retry.
+    pub is_session: bool,
 }
 
 /// The key that the upstream gets.

@@ -228,14 +228,6 @@ pub fn too_many_held(backoff: Backoff) -> Problem {
 
 /// Another request with this key is being executed.
 fn in_progress(rule: &Rule) -> Problem {
-    // Do not invite a retry in a session. It has no key, so a retry that comes after the running
-    // request has ended gets no replay, and would pay again.
-    if rule.key.is_session {
-        let detail = "This request was not sent, because an earlier request of this session may \
-                      still be running. Check whether that one completed before you send it again.";
-        return Problem { retryable: false, ..Problem::new(Kind::RequestInProgress, 409, detail) };
-    }
-
     let seconds = rule.on_conflict.retry_after_s;
     let detail = if rule.once_per.is_some() {
         "A request for this order is still running. Send this request again unchanged to learn \

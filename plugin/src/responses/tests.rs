@@ -470,3 +470,27 @@ fn a_webhook_with_another_body_gets_the_replay_of_a_timeout_but_not_of_a_rejecti
         assert_eq!(replay.for_recipient(&second, &rule).unwrap().status, expected);
     }
 }
+
+#[test]
+fn no_error_invites_a_sessions_request_to_come_again() {
+    let json = r#"{
+        "namespace": "test",
+        "secrets": [{"id": "s", "env": "S"}],
+        "state": {"cluster": "latchkey"},
+        "rules": [{"paths": ["/pay"], "client": {"fixed": "shop"}, "one_at_a_time": "cookie:id"}]
+    }"#;
+    let rule = Config::from_json(json.as_bytes()).unwrap().rules.remove(0);
+
+    for kind in Kind::ALL {
+        let for_a_key = Problem::new(kind, 503, "Retry with the same key.")
+            .retryable()
+            .retry_after(RetryAfter::spread(1, 1));
+        let mut response = HttpResponse::problem(&for_a_key, &rule.responses);
+        response.draw(0);
+
+        assert_eq!(first_header(&response.headers, "x-should-retry"), Some(&b"false"[..]));
+        assert_eq!(first_header(&response.headers, "retry-after"), None);
+        let page = String::from_utf8(response.for_reader(Reader::Person).unwrap().body).unwrap();
+        assert!(!page.contains("processed twice") && !page.contains("same key"), "{page}");
+    }
+}

@@ -93,6 +93,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         responses: ResponseRule {
             errors: raw.responses.errors,
             echo: headers(&field.at("responses.echo"), raw.responses.echo),
+            is_session: session.is_some(),
         },
         store: store(&field.at("store"), &raw.store),
         retry: retry(&field.at("retry"), &raw.retry),
