@@ -190,15 +190,16 @@ impl Record {
             && !claim.deliveries.contains(&last_redirect.to)
     }
 
-    /// Whether the last response asked the client for another request: a redirect, or 402 Payment
-    /// Required. That request is exempt from retry budgets. The attempt limit stops a client that
-    /// never pays after a 402. The record has only the status, so other responses that ask for
-    /// another request look like failures here.
+    /// Whether the last response asked the client for another request: a redirect, or a challenge
+    /// to log in or to pay. That request is exempt from retry budgets. The attempt limit stops a
+    /// client that never answers a challenge. The record has only the status, so other responses
+    /// that ask for another request look like failures here.
     pub(super) fn invites_next_request(&self) -> bool {
         let State::Retryable { last_status: Some(status), unknown: false, .. } = self.state else {
             return false;
         };
-        matches!(status, 301 | 302 | 307 | 308 | 402) && self.attempt as usize <= HOPS_MAX
+        matches!(status, 301 | 302 | 307 | 308 | 401 | 402 | 407)
+            && self.attempt as usize <= HOPS_MAX
     }
 
     /// From now on, no different request may take this key.

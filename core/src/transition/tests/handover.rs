@@ -141,8 +141,9 @@ fn retries_after_a_402_challenge_or_a_redirect_need_no_retry_budget_up_to_a_limi
 }
 
 #[test]
-fn a_retry_after_a_301_302_307_or_308_needs_no_retry_budget() {
-    for (status, is_free) in [(301, true), (302, true), (307, true), (308, true), (400, false)] {
+fn a_request_that_follows_a_redirect_or_a_challenge_needs_no_retry_budget() {
+    let invitations = [301, 302, 307, 308, 401, 402, 407].map(|status| (status, true));
+    for (status, is_free) in invitations.into_iter().chain([(400, false), (429, false)]) {
         let mut store = Store::new();
         reject(&mut store, of(1, 1), status);
         let reply = store.claim(priced(of(2, 1)));
