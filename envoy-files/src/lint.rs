@@ -184,10 +184,6 @@ lints! {
          value."
         => "Write [the part](rule-details.md#parts) with its place. `header:NAME` finds the same \
             values as a bare `NAME`.";
-    BudgetMinimumLowered = ("budget-minimum-lowered", Warning):
-        "A rule's retry budget allows 10 retries a second by default. If you write the budget \
-         without `min_per_s`, it allows only 1, and one client can use that up."
-        => "Write `min_per_s` into `retry.budget`.";
     OrdersNeedStorage = ("orders-need-storage", Note):
         "With `once_per`, the default of `ttl_s` is 30 days instead of 24 hours. So the store \
          holds about 30 times as many responses."

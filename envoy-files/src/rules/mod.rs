@@ -89,17 +89,6 @@ fn check_defaults(
         let instead = r#"`"on_conflict": { "wait": {} }`, or `reject` for a 409 at once"#;
         found.add(Lint::ConflictChoiceMissing, place(".on_conflict"), what, instead);
     }
-
-    let budget = written["retry"]["budget"].as_object();
-    // The default of `min_per_s` is 10 without a `budget`, but only 1 within a written one.
-    let lacks_minimum = budget.is_some_and(|budget| !budget.contains_key("min_per_s"));
-    if lacks_minimum && rule.retry.budget.rule.is_some_and(|limits| limits.min_per_s == 1) {
-        let what = format!(
-            "the budget of the rule `{}` lacks `min_per_s`, which lowers it from 10 to 1",
-            rule.name
-        );
-        found.add(Lint::BudgetMinimumLowered, place(".retry.budget"), what, r#"`"min_per_s": 10`"#);
-    }
 }
 
 fn check_state_failure(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {

@@ -160,7 +160,6 @@ const CASES: &[Case] = &[
         rule["on_mismatch"] = json!({ "status": 409 });
     })),
     ("setting-without-effect", |it| it.rule(|rule| rule["key"] = json!({ "body": "id", "syntax": "strict" }))),
-    ("budget-minimum-lowered", |it| it.rule(|rule| rule["retry"] = json!({ "budget": { "ratio": 0.2 } }))),
     ("setting-without-effect", |it| it.rule(|rule| rule["unkeyed_retries"] = json!("keep"))),
     ("setting-without-effect", |it| it.configure(|config| {
         config["limits"] = json!({ "waiters_max": 0 });

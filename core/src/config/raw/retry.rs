@@ -28,17 +28,14 @@ pub(in crate::config) struct Retry {
     /// `ratio` × first attempts + `min_per_s` × `window_s`. Further retries get 503. `null` turns the
     /// budget off.
     ///
-    /// A rule without this field has the budget below. If you write your own, repeat `min_per_s`, which
-    /// otherwise drops from 10 to 1.
-    ///
     /// ```json
-    /// "retry": { "budget": { "ratio": 0.1, "min_per_s": 10, "window_s": 10 } }
+    /// "retry": { "budget": { "ratio": 0.2 } }
     /// ```
-    pub(in crate::config) budget: Option<RetryBudget>,
+    pub(in crate::config) budget: Option<RetryBudget<10>>,
     /// The same kind of limit as `budget`, for each client alone. Further retries get 429. `null` turns the
     /// budget off. With `client.fixed`, it is off by default, because that client stands for all callers.
     /// Rules for events keep it.
-    pub(in crate::config) client_budget: Option<RetryBudget>,
+    pub(in crate::config) client_budget: Option<RetryBudget<1>>,
 }
 
 /// A random `Retry-After` from 1 to `base_s` × 2^attempt seconds, at most `cap_s` ("full jitter").
@@ -58,13 +55,13 @@ pub(in crate::config) struct Backoff {
 /// `window_s`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "RetryBudgetFrom{DEFAULT_MIN_PER_S}"))]
 #[serde(deny_unknown_fields, default)]
-pub(in crate::config) struct RetryBudget {
+pub(in crate::config) struct RetryBudget<const DEFAULT_MIN_PER_S: u32> {
     /// How many retries each first attempt earns, 0 to 1, with up to three decimals.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = RATIO_MAX)))]
     pub(in crate::config) ratio: f64,
-    /// How many retries per second are allowed even without first attempts, 0 to 1,000,000. The default
-    /// applies if you write the budget without this field.
+    /// How many retries per second are allowed even without first attempts, 0 to 1,000,000.
     #[cfg_attr(feature = "schema", schemars(range(max = MIN_PER_S_MAX)))]
     pub(in crate::config) min_per_s: u32,
     /// The time over which Latchkey counts, 1 to 3,600 s.
@@ -81,9 +78,7 @@ impl Default for Retry {
             // the cap.
             retry_after_max_s: 300,
             backoff: Backoff::default(),
-            // The rule's shared retry budget has a higher minimum than a client's, so that one
-            // client cannot use it up.
-            budget: Some(RetryBudget { min_per_s: 10, ..RetryBudget::default() }),
+            budget: Some(RetryBudget::default()),
             client_budget: Some(RetryBudget::default()),
         }
     }
@@ -96,10 +91,11 @@ impl Default for Backoff {
     }
 }
 
-impl Default for RetryBudget {
-    /// A tenth is the usual advice against overload, and the window is Finagle's. One per second lets
-    /// rules with little traffic retry.
+impl<const DEFAULT_MIN_PER_S: u32> Default for RetryBudget<DEFAULT_MIN_PER_S> {
+    /// A tenth is the usual advice against overload, and the window is Finagle's. The minimum lets
+    /// rules with little traffic retry. A rule's is higher than a client's, so that one client cannot
+    /// use it up.
     fn default() -> Self {
-        Self { ratio: 0.1, min_per_s: 1, window_s: 10 }
+        Self { ratio: 0.1, min_per_s: DEFAULT_MIN_PER_S, window_s: 10 }
     }
 }

@@ -207,7 +207,7 @@ fn retry_budgets_apply_by_default_and_a_rule_can_change_or_disable_them() {
     for permille in 0..=1000_u32 {
         let ratio = f64::from(permille) / 1000.0;
         let read = retry(json!({"budget": {"ratio": ratio}})).budget.rule;
-        assert_eq!(read, limits(permille, 1, 10));
+        assert_eq!(read, limits(permille, 10, 10));
     }
 }
 

@@ -32,7 +32,7 @@ fn backoff(field: &Field<'_>, raw: &raw::Backoff) -> Backoff {
     Backoff { base_s, cap_s }
 }
 
-fn limits(field: &Field<'_>, raw: &raw::RetryBudget) -> Limits {
+fn limits<const MIN_PER_S: u32>(field: &Field<'_>, raw: &raw::RetryBudget<MIN_PER_S>) -> Limits {
     let raw::RetryBudget { ratio, min_per_s, window_s } = *raw;
     field.at("ratio").range(ratio, 0.0, RATIO_MAX);
     field.at("min_per_s").range(min_per_s, 0, MIN_PER_S_MAX);
