@@ -6,6 +6,10 @@ use serde_json::Value;
 
 use super::{Filter, Node, Overlap, Route, overlap};
 
+/// The requirements that make a token optional. They name no provider, and Envoy tries them all.
+const OPTIONAL: [&str; 4] =
+    ["allow_missing", "allowMissing", "allow_missing_or_failed", "allowMissingOrFailed"];
+
 /// The providers, each with its name, that can verify the tokens of a rule's requests on these
 /// `routes`. Empty unless `filter` is `jwt_authn`.
 pub(crate) fn providers<'a>(
@@ -59,8 +63,20 @@ fn accepts(requirement: &Value, provider: &str) -> bool {
         Value::Array(items) => items.iter().any(|item| accepts(item, provider)),
         Value::Object(fields) => fields.iter().any(|(name, field)| match name.as_str() {
             "provider_name" | "providerName" => field == provider,
+            "requires_any" | "requiresAny" => any_accepts(&field["requirements"], provider),
+            name if OPTIONAL.contains(&name) => true,
             _ => accepts(field, provider),
         }),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
     }
+}
+
+/// [`accepts`] for the `alternatives` of `requires_any`. There, an optional token is verified by
+/// the other alternatives, if there are any.
+fn any_accepts(alternatives: &Value, provider: &str) -> bool {
+    let is_optional = |item: &&Value| OPTIONAL.iter().any(|name| item.get(name).is_some());
+    let (optional, others): (Vec<_>, Vec<_>) =
+        alternatives.as_array().into_iter().flatten().partition(is_optional);
+    let verifiers = if others.is_empty() { optional } else { others };
+    verifiers.into_iter().any(|item| accepts(item, provider))
 }

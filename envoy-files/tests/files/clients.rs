@@ -90,6 +90,31 @@ fn names_from_two_sources_cannot_share_keys() {
 }
 
 #[test]
+fn an_optional_login_lets_in_every_issuer_unless_an_alternative_names_one() {
+    let requiring = |requirement: Value| {
+        let mut filter = issuer("staff");
+        let config = &mut filter["typed_config"];
+        config["providers"]["b"] = issuer("partners")["typed_config"]["providers"]["a"].take();
+        config["rules"][0]["requires"] = requirement;
+        behind(filter)
+    };
+    let (named, optional) = (json!({ "provider_name": "a" }), json!({ "allow_missing": {} }));
+
+    for rules in [RULES, BY_HEADER] {
+        for open in [
+            optional.clone(),
+            json!({ "allowMissingOrFailed": {} }),
+            json!({ "requires_any": { "requirements": [optional] } }),
+            json!({ "requires_all": { "requirements": [named, optional] } }),
+        ] {
+            assert_eq!(refusal(&requiring(open), rules).lint.id(), "clients-collide");
+        }
+        let one = requiring(json!({ "requires_any": { "requirements": [named, optional] } }));
+        assert!(run(&one, &with_rules(rules)).is_ok());
+    }
+}
+
+#[test]
 fn a_realm_or_a_declaration_lets_two_issuers_in() {
     let mut old = two_listeners(issuer("login"), issuer("partner"));
     let only = |name: &str, rules: &str| IntoRequest {
