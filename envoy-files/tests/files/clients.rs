@@ -188,8 +188,16 @@ fn another_spelling_cannot_bring_its_own_name_through_an_open_route() {
             *new.manager(0, early) = json!([]);
             assert!(new.ids().contains(&"client-forgeable"), "{setter} {open}");
         }
-        let exact = with_open_route(setter, &json!({ "path": "/health" }));
-        assert!(fitted(&exact, &with_rules(BY_HEADER)).manager(0, early).is_null());
+    }
+}
+
+#[test]
+fn a_callers_own_name_is_removed_even_if_every_route_authenticates() {
+    for setter in [api_keys("a", "alice"), issuer("login"), authz("a", &json!({ "prefix": "X-U" }))]
+    {
+        let mut new = fitted(&behind(setter), &with_rules(BY_HEADER));
+        let early = &new.manager(0, "early_header_mutation_extensions")[0];
+        assert_eq!(early["typed_config"]["mutations"], json!([{ "remove": "x-user" }]));
     }
 }
 
