@@ -98,9 +98,10 @@ fn unauthenticated_path(case: &Case<'_>, rule: &Rule, filters: &str) -> Option<S
 }
 
 /// Whether the filter may authenticate callers. `KNOWN` has the types that never do. Scripts and
-/// unknown filters count, because this check cannot see what they do.
+/// unknown filters of the user count, because this check cannot see what they do.
 fn may_authenticate(filter: &Filter<'_>) -> bool {
-    is_authentication(filter) || !(KNOWN.contains(&filter.kind) || filter.mutates_headers())
+    let is_opaque = !KNOWN.contains(&filter.kind) && !filter.mutates_headers();
+    is_authentication(filter) || (is_opaque && filter.is_from_user())
 }
 
 /// Whether a route names the sender's rule, or has no other paths than that rule.

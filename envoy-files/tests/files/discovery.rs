@@ -82,6 +82,17 @@ fn routes_that_come_by_rds_are_shared_with_the_users_config_source() {
 }
 
 #[test]
+fn latchkeys_own_filters_under_rds_are_not_taken_for_a_login() {
+    let mut old = rewriting();
+    old.filters(0).remove(0);
+    let (old, routes) = with_rds(old);
+    let rules = r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "fixed": "shop" } }] }"#;
+    let new = run_with(&text("envoy.json", &old.0), &routes, with_rules(rules));
+    assert!(new.text.contains("latchkey_route"));
+    assert!(ids(&new.findings).contains(&"authentication-missing"));
+}
+
+#[test]
 fn a_direct_filter_under_rds_gets_the_internal_listener_that_check_advises() {
     let (direct, _) = with_rds(fitted(&envoy(), &with_rules(RULES)));
     let mut new = fitted(&direct, &IntoRequest::default());
