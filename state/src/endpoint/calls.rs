@@ -111,7 +111,12 @@ impl Endpoint {
         let mut gateway_counts = GatewayCounts::default();
         let mut seen_stamp = None;
         if let Some(gateway) = gateway {
-            filter_version::check(&gateway).inspect_err(|error| log.failed(error))?;
+            if let Err(error) = filter_version::check(&gateway) {
+                log.failed(&error);
+                // List it all the same, so that operators find it with its version.
+                self.0.gateways.note(gateway, gateways::now());
+                return Err(error);
+            }
             gateway_counts = GatewayCounts::of(&gateway);
             seen_stamp = self.exchange_seen_stamp(&gateway, access);
             self.0.gateways.note(gateway, gateways::now());

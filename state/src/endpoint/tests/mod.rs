@@ -130,6 +130,7 @@ async fn a_filter_before_the_last_release_gets_no_claim_and_hears_what_to_do() {
         assert_eq!(response.status() == StatusCode::FORBIDDEN, is_refused, "{version}");
         let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
         assert_eq!(String::from_utf8_lossy(&body).contains("Upgrade the filter"), is_refused);
+        assert_eq!(endpoint.gateways().list().len(), 1, "{version}");
 
         let next = driver.apply(vec![claim(1, 2)]).await.unwrap().results.remove(0);
         assert_eq!(matches!(next, Ok(Reply::Claimed(_))), is_refused, "{version}");
