@@ -11,6 +11,9 @@
 //! | `recipes` | The fingerprints of multipart bodies, and of members with a dot in their name. | Up to 0.5.0 |
 //! | `spellings` | Keys, orders and labels in a cookie, as the client spelled them. | Up to 0.6.0 |
 //!
+//! Today's keys need the last two as well: a new key takes the first of `recipes`, and a cookie's
+//! value is stored plain or escaped, as it was sent.
+//!
 //! The filter's module of the same name adds them to a claim. `wire::old_records` reads the records.
 
 mod first_format;

@@ -121,6 +121,8 @@ fn a_key_out_of_attempts_is_kept_as_long_as_one_held_for_an_operator() {
             store.claim(claim(3, REEXECUTE)),
             Reply::NotClaimed(Verdict::Exhausted { .. })
         ));
+        store.release(false);
+        assert_eq!(retention_us(&store), TTL, "like any key that waits for its retry");
     }
 }
 

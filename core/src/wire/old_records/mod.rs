@@ -1,4 +1,4 @@
-//! Reads the records that earlier releases have stored. Nothing writes these forms.
+//! Reads the records that earlier releases have stored.
 //!
 //! | file | reads | stored by |
 //! |---|---|---|
@@ -7,8 +7,9 @@
 //! | `results` | Final results without their kind. | Up to 0.5.0 |
 //! | `observed` | The placeholders that observe mode stored instead of records. | Up to 0.5.0 |
 //!
-//! The last three run whenever a record is read, so they need no scan of the store, and they also
-//! cover restores and copies. `request::old_keys` finds keys under their old names and fingerprints.
+//! The last three convert a record when it is used, so they need no scan of the store, and they also
+//! cover restores and copies. Today's records need `attempts` too: they omit a list that follows
+//! from their state. `request::old_keys` finds keys under their old names and fingerprints.
 
 pub(super) mod attempts;
 mod first_format;

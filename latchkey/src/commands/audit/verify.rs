@@ -147,7 +147,7 @@ fn report(verified: &Verified) -> String {
 /// An entry's number is also its time, in microseconds.
 fn flaw_table(flaws: &[&Flaw]) -> Table {
     let mut table = Table::new(&["NUMBER", "WHEN", "FLAW"]);
-    for Flaw { kind, number, .. } in flaws {
+    for Flaw { kind, number } in flaws {
         table.add([number.to_string(), text::time(*number), meaning(*kind).to_owned()]);
     }
     table
