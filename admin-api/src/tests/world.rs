@@ -18,9 +18,11 @@ use latchkey_core::operation::{
 use latchkey_core::record::{self, ExecutionId, OnAmbiguous, Outcome, Subject, Terms};
 use latchkey_core::seal::{Lock, Sealed};
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::state_v1::{BatchReply, BatchRequest};
+use latchkey_core::wire::state_v1::{
+    BatchReply, BatchRequest, Observations, ResultCount, ResultReport,
+};
 use latchkey_core::wire::{self, Message as _};
-use latchkey_state::endpoint::{BATCH_PATH, Endpoint, PROTOBUF, Tokens};
+use latchkey_state::endpoint::{BATCH_PATH, Endpoint, OBSERVATIONS_PATH, PROTOBUF, Tokens};
 use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{Driver, StoreClock};
 use serde_json::Value;
@@ -150,6 +152,26 @@ impl World {
             reply
         };
         BatchReply::decode(bytes).unwrap().results.into_iter().map(reply).collect()
+    }
+
+    /// Reports, as a gateway does, that this many `requests` have got this `result`.
+    pub(super) async fn report_results(&self, result: &str, requests: u64) {
+        let count = ResultCount {
+            rule: "payments".to_owned(),
+            client: "acme".to_owned(),
+            result: result.to_owned(),
+            requests,
+            ..ResultCount::default()
+        };
+        let report = Observations {
+            namespace: "prod".to_owned(),
+            id: result.into(),
+            results: Some(ResultReport { counts: vec![count], ..ResultReport::default() }),
+            ..Observations::default()
+        };
+        let call = Request::post(OBSERVATIONS_PATH).header("content-type", PROTOBUF);
+        let call = call.body(Body::from(report.encode_to_vec())).unwrap();
+        assert_eq!(self.endpoint.router().oneshot(call).await.unwrap().status(), 200);
     }
 
     pub(super) async fn send(&self, request: Request<Body>) -> Response {

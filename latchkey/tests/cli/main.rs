@@ -349,6 +349,7 @@ fn me_and_gateways_print_text_and_json() {
 fn stats_shows_request_outcomes() {
     let world = World::start();
     world.hold("order-17");
+    world.report_results(&[("executed", "unknown", 1), ("executed", "succeeded", 1)]);
     world.complete("order-18");
     // Sums reach the store once a second, and the completion is counted last.
     let whole = eventually("the store has the completion", || {

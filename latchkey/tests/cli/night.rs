@@ -15,6 +15,12 @@ fn an_outage_its_rejections_and_the_clients_report_are_shown() {
     (0..3).for_each(|_| world.retry("order-1"));
     world.complete("paid");
     world.retry("paid");
+    world.report_results(&[
+        ("executed", "unknown", 12),
+        ("idempotency-outcome-unknown", "stopped", 3),
+        ("executed", "succeeded", 1),
+        ("replayed", "succeeded", 1),
+    ]);
     eventually("all is counted", || {
         world.run(&["stats"]).ok().out.contains("1 retry in the last hour got its").then_some(())
     });

@@ -22,7 +22,7 @@ fn a_script_withdraws_declines_and_approves_a_proposal_by_its_id() {
     assert!(as_ben("withdraw", &id).code(2).err.contains("Decline it instead"));
     let waiting = || world.run(&["keys", "list", "--needs-approval"]).ok().out;
     assert!(waiting().contains("PROPOSED BY") && waiting().contains("order-1"));
-    assert!(waiting().contains("Needs decision"), "{}", waiting());
+    assert!(waiting().contains("Needs approval"), "{}", waiting());
     world.run(&line("withdraw")).ok();
     assert!(!waiting().contains("order-1"));
     assert!(as_ben("approve", &id).code(1).err.contains("No change"));

@@ -13,7 +13,9 @@ use latchkey_core::record::order::OrderDigest;
 use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::state_v1::{BatchReply, BatchRequest};
+use latchkey_core::wire::state_v1::{
+    BatchReply, BatchRequest, Observations, ResultCount, ResultReport,
+};
 use latchkey_core::wire::{self, Message as _, decode_result, encode_operation};
 use latchkey_harness::latchkey::{Home, Output, Server};
 use serde_json::Value;
@@ -171,6 +173,25 @@ impl World {
         let mut claim = Claim { execution: ExecutionId([99; 16]), ..claim(key) };
         change(&mut claim.terms);
         self.filter(key, FilterEvent::Claim(claim));
+    }
+
+    /// Reports, as a gateway does, how many requests have got each result, with which headline.
+    pub(crate) fn report_results(&self, results: &[(&str, &str, u64)]) {
+        let counts = results.iter().map(|&(result, headline, requests)| ResultCount {
+            rule: "payments".to_owned(),
+            client: CLIENT.to_owned(),
+            result: result.to_owned(),
+            headline: headline.to_owned(),
+            requests,
+            ..ResultCount::default()
+        });
+        let report = Observations {
+            namespace: "prod".to_owned(),
+            id: vec![1],
+            results: Some(ResultReport { counts: counts.collect(), ..ResultReport::default() }),
+            ..Observations::default()
+        };
+        assert_eq!(self.server.report(&report.encode_to_vec()).status, 200);
     }
 
     fn filter(&self, key: &str, event: FilterEvent) -> Reply {

@@ -4,7 +4,9 @@ use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Verdict,
 };
 use latchkey_core::record::attempts::Attempts;
-use latchkey_core::record::{Fence, HISTORY_MAX, History, OnAmbiguous, Record, State, Terms};
+use latchkey_core::record::{
+    Fence, HISTORY_MAX, History, OnAmbiguous, Record, State, Terms, Trail,
+};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 
@@ -24,7 +26,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
     assert_eq!(ticket.fence, Fence(now.0), "the fence is at least the clock");
     assert_eq!((ticket.attempt, ticket.sent), (1, 1));
     let expected = Record {
-        trail: None,
+        trail: Some(Trail::default()),
         subject: subject(),
         candidate: candidate(1, "2026-12"),
         terms: terms(OnAmbiguous::Reexecute),
@@ -184,7 +186,7 @@ async fn a_key_blocked_by_an_unknown_outcome_stays_blocked() {
 }
 
 #[tokio::test]
-async fn a_different_request_with_the_same_key_is_a_mismatch_in_every_state() {
+async fn a_different_request_is_a_mismatch_in_every_state_of_a_key_that_may_have_acted() {
     let world = World::start().await;
     let live = 1;
     world.win(live, 1).await;
@@ -193,7 +195,7 @@ async fn a_different_request_with_the_same_key_is_a_mismatch_in_every_state() {
     world.complete(completed, &ticket, response(1)).await;
     let retryable = 3;
     let ticket = world.win(retryable, 1).await;
-    world.fail(retryable, &ticket, FailKind::NotDone).await;
+    world.fail(retryable, &ticket, FailKind::Ambiguous).await;
     let held = 4;
     let ticket = world.win_as(held, claim_under(1, OnAmbiguous::Hold)).await;
     world.fail(held, &ticket, FailKind::Ambiguous).await;

@@ -2,8 +2,10 @@
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{OperatorEvent, Reply};
+use latchkey_core::record::Record;
+use latchkey_core::wire::encode_record;
 use latchkey_state::faulty::Fault;
-use latchkey_state::{Collection, Store as _};
+use latchkey_state::{Change, Collection, Kept, Name, Store as _, Value, Write};
 
 use crate::support::{
     HELD_TTL_US, World, claim, claiming, completing, identity, mismatched, response, subject,
@@ -88,12 +90,15 @@ async fn the_search_index_packs_its_terms_into_pages_and_drops_them_when_they_ex
 #[tokio::test]
 async fn the_first_replay_indexes_a_key_that_an_older_server_completed() {
     let world = World::start().await;
-    // Simulate an older Latchkey version: this server stores no attempt history for the key, and never writes the
-    // search index.
+    // Those servers stored no `trail`, and never wrote the search index.
     let older = world.another().await;
     let ticket = world.win(1, 1).await;
     older.apply(vec![completing(identity(1), &ticket, response(1))]).await.unwrap();
-    assert_eq!(world.record(1).await.unwrap().trail, None);
+    let record = Record { trail: None, ..world.record(1).await.unwrap() };
+    let change = Change::Put(Value::new(encode_record(record)), Kept::Listed);
+    older.side_data().delete(Collection::Records, Name(identity(1).0)).await.unwrap();
+    let write = Write { change, ..Write::check(Name(identity(1).0), None) };
+    world.store.swap(Collection::Records, vec![write]).await.remove(0).unwrap();
 
     world.claim_as(1, mismatched(2)).await;
     world.driver().bookkeeping().search.flush().await.unwrap();

@@ -54,6 +54,7 @@ pub(crate) async fn fill(world: &World, key: &str) {
         namespace,
         observations: rejected.clone(),
         refusals: rejected,
+        id: vec![1],
         ..Observations::default()
     }
     .encode_to_vec();

@@ -109,6 +109,7 @@ impl Situation {
                     claim.candidates[0].fingerprint.digest = [number; 32];
                     pay(world, claim, 201, None).await;
                 }
+                world.report_results("idempotency-key-reused", 24).await;
             }
             Self::KeyWithLateAnswerPending => time_out(world).await,
             Self::KeyThatRunsTooLong => run_for_ten_minutes(world).await,

@@ -40,9 +40,14 @@ pub fn get(address: SocketAddr, path: &str) -> Answer {
 
 /// The head of a batch request, with more header lines.
 pub fn batch_head(headers: &[&str], length: usize) -> String {
+    call_head("/state/v2/batch", headers, length)
+}
+
+/// The head of a filter's call to `path`.
+pub(super) fn call_head(path: &str, headers: &[&str], length: usize) -> String {
     let more: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
     format!(
-        "POST /state/v2/batch HTTP/1.1\r\nhost: latchkey\r\nconnection: close\r\n\
+        "POST {path} HTTP/1.1\r\nhost: latchkey\r\nconnection: close\r\n\
          content-type: application/x-protobuf\r\ncontent-length: {length}\r\n{more}\r\n"
     )
 }

@@ -6,7 +6,7 @@ use std::process::ExitStatus;
 
 use rustix::process::Signal;
 
-use super::http::{Answer, answer, batch_head, connect, get};
+use super::http::{Answer, answer, batch_head, call_head, connect, get};
 use crate::processes::Process;
 use crate::wait::DEADLINE;
 
@@ -113,8 +113,17 @@ impl Server {
 
     /// Sends a batch as filters do, with more header lines.
     pub fn batch(&self, headers: &[&str], body: &[u8]) -> Answer {
+        self.call(&batch_head(headers, body.len()), body)
+    }
+
+    /// Sends a filter's reports.
+    pub fn report(&self, body: &[u8]) -> Answer {
+        self.call(&call_head("/state/v1/observations", &[], body.len()), body)
+    }
+
+    fn call(&self, head: &str, body: &[u8]) -> Answer {
         let mut stream = self.connect();
-        stream.write_all(batch_head(headers, body.len()).as_bytes()).unwrap();
+        stream.write_all(head.as_bytes()).unwrap();
         stream.write_all(body).unwrap();
         answer(stream)
     }
