@@ -349,8 +349,8 @@ lints! {
     TranscoderBefore = ("transcoder-before", Warning):
         "The transcoder replaces the path of a request with that of its gRPC method. If it \
          transcodes a rule's requests, they pass unguarded."
-        => "Move the transcoder after Latchkey, and execute through an internal listener that has \
-            it. You can ignore this finding if it transcodes none of the rule's paths.";
+        => "If the transcoder is only for other paths, disable it on the rule's routes. Otherwise \
+            move it after Latchkey, and execute through an internal listener that has it.";
     BridgeBefore = ("grpc-bridge-before", Warning):
         "This filter turns calls of gRPC-Web, Connect or Protobuf into gRPC, which Latchkey \
          rejects with 400. If the rule's clients make such calls, none succeeds."

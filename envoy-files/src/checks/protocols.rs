@@ -180,8 +180,15 @@ fn check_grpc_before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             let what = format!("`{name}` turns requests of the rule `{}` into gRPC", rule.name);
             found.add(Lint::GrpcBefore, place, what, MOVE);
         } else if is_transcoder {
-            let what = format!("`{name}` comes before the Latchkey filter");
-            found.add(Lint::TranscoderBefore, place, what, MOVE);
+            let may_transcode = |route: &Route<'_>| {
+                route.runs(filter)
+                    && !case.gateway.translates_only_other_routes(case.guard.manager, filter, route)
+            };
+            if routes.is_empty() || routes.iter().any(may_transcode) {
+                let what = format!("`{name}` comes before the Latchkey filter");
+                let instead = format!("{}. Otherwise {MOVE}", filter.advice_to_disable());
+                found.add(Lint::TranscoderBefore, place, what, instead);
+            }
         } else if case.may_lead_to_grpc(rule) {
             let what = format!(
                 "`{name}` comes before the rule `{}`, whose service may speak gRPC",

@@ -81,7 +81,10 @@ fn is_declarative(filter: &Filter<'_>) -> bool {
 
 /// Whether this module knows a filter's type.
 pub(super) fn is_known(filter: &Filter<'_>) -> bool {
-    is_passive(filter) || is_declarative(filter) || PROGRAMS.contains(&filter.kind)
+    is_passive(filter)
+        || is_declarative(filter)
+        || PROGRAMS.contains(&filter.kind)
+        || WITH_ROUTER.iter().any(|(name, _)| *name == package(filter))
 }
 
 /// Whether any of the user's filters may change the header, or write the namespace of metadata,

@@ -174,11 +174,14 @@ pub(super) fn of_reach(target: &Target<'_>, reach: &Reach<'_>) -> Vec<Obstacle> 
     let manager = target.manager;
     let mut all = Vec::new();
     for filter in filters::of_user(manager) {
-        let runs = reach.routes.is_empty() || reach.routes.iter().any(|route| route.runs(filter));
-        if let Some(what) = filters::needs_router(manager, filter)
-            && runs
-        {
-            all.push(Obstacle::new(&filter.node, format!("the filter `{}` {what}", filter.name())));
+        let Some(what) = filters::needs_router(manager, filter) else { continue };
+        let acts_on = |route: &Route<'_>| {
+            route.runs(filter)
+                && !target.gateway.translates_only_other_routes(manager, filter, route)
+        };
+        if reach.routes.is_empty() || reach.routes.iter().any(acts_on) {
+            let what = format!("the filter `{}` {what}", filter.name());
+            all.push(Obstacle::new(&filter.node, what).or_else(&filter.advice_to_disable()));
         }
     }
 

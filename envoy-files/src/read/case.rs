@@ -4,7 +4,7 @@
 use latchkey_core::config::{Config, PathMatch, Rule};
 
 use super::routes::{RULE, Route, Traffic};
-use super::{Filter, Gateway, Guard, HTTP_2, Manager, negotiates_protocol, protocol};
+use super::{Filter, Gateway, Guard, HTTP_2, Manager, protocol};
 use crate::finding::Place;
 
 /// What a lint checks: a Latchkey filter with its configuration.
@@ -62,15 +62,10 @@ impl<'a> Case<'a> {
         clusters.any(|cluster| protocol(cluster, HTTP_2).is_some())
     }
 
-    /// Whether a service of the rule may speak gRPC: its cluster can use HTTP/2, or is not in this
-    /// document.
+    /// Whether a service of the rule may speak gRPC.
     pub(crate) fn may_lead_to_grpc(&self, rule: &Rule) -> bool {
-        let routes = self.routes(rule);
-        let mut clusters =
-            routes.iter().flat_map(Route::clusters).map(|name| self.gateway.cluster(name));
-        self.leads_to_http2(rule)
-            || self.gateway.route_config(self.guard.manager).is_none()
-            || clusters.any(|cluster| cluster.is_none_or(negotiates_protocol))
+        self.gateway.route_config(self.guard.manager).is_none()
+            || self.routes(rule).iter().any(|route| self.gateway.may_lead_to_grpc(route))
     }
 
     /// The routes that the rule's requests take in `manager` after the filter has sent them there

@@ -77,6 +77,16 @@ impl<'a> Filter<'a> {
             || (self.kind == "RBAC" && !self.config().is_some_and(enforces))
     }
 
+    /// How to keep the filter away from guarded requests, as the advice of a finding.
+    pub(crate) fn advice_to_disable(&self) -> String {
+        format!(
+            "if guarded requests do not need this filter, give them a route with \
+             `typed_per_filter_config: {{ {}: {{ \"@type\": \
+             type.googleapis.com/envoy.config.route.v3.FilterConfig, disabled: true }} }}`",
+            self.name()
+        )
+    }
+
     /// Whether it only acts on calls of gRPC methods.
     pub(crate) fn is_for_grpc(&self) -> bool {
         let kind = self.extension.text("typed_config.@type").unwrap_or_default();

@@ -11,6 +11,7 @@ mod conditions;
 mod control_plane;
 pub(crate) mod examples;
 mod filter;
+mod grpc;
 mod guard;
 mod hosts;
 pub(crate) mod jwt;

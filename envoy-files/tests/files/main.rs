@@ -31,3 +31,4 @@ mod renames;
 mod rerouting;
 mod retries;
 mod rules_file;
+mod translators;
