@@ -706,6 +706,12 @@ lints! {
         => "For `traceparent`, put the filter of `deploy/trace.yaml` before Latchkey. For \
          `x-forwarded-client-cert`, set `forward_client_cert_details: ALWAYS_FORWARD_ONLY` on the \
          internal listener.";
+    HeaderCaseLost = ("header-case-lost", Note):
+        "The cluster keeps the case of response header names, such as `X-ReceiptID`, but Envoy \
+         shows filters only lower case. So a replay has `x-receiptid`, and in a detached mode the \
+         first response has too."
+        => "Let your clients ignore the case of header names, as HTTP demands. Otherwise they miss \
+            these headers.";
     CorsHidesReplays = ("cors-hides-replays", Warning):
         "The filter exposes its headers to scripts in browsers. This policy replaces them with its \
          own list, so scripts cannot recognise a replay, or tell whether to retry."

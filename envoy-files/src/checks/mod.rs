@@ -10,6 +10,7 @@ mod buffers;
 mod certificate;
 mod clusters;
 mod cors;
+mod header_case;
 mod headers;
 mod identity;
 mod inner;
@@ -187,6 +188,7 @@ fn check_as_enforced(case: &Case<'_>, found: &mut Findings) {
     listening::check(case, found);
     clusters::check_enforced(case, found);
     headers::check(case, found);
+    header_case::check(case, found);
     cors::check(case, found);
 }
 

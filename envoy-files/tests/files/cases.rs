@@ -590,6 +590,11 @@ const CASES: &[Case] = &[
         it.execute_directly();
         remove(http_options(it, 0), "http_filters");
     }),
+    ("header-case-lost", keep_case_of_responses),
+    ("header-case-lost", |it| {
+        it.execute_attached();
+        keep_case_of_responses(it);
+    }),
     ("header-lost", |it| *it.manager(0, "tracing.provider.name") = json!("opentelemetry")),
     ("header-lost", |it| {
         *it.manager(0, "forward_client_cert_details") = json!("SANITIZE_SET");
@@ -787,4 +792,13 @@ fn an_attached_route_that_keeps_a_deadline_or_never_had_one_is_no_finding() {
         *envoy.route(0, field) = json!(time);
         assert_eq!(envoy.ids(), [""; 0], "{field}");
     }
+}
+
+fn keep_case_of_responses(envoy: &mut Bootstrap) {
+    let name = envoy.route(0, "route.cluster").clone();
+    let clusters = envoy.at("static_resources.clusters").as_array().unwrap();
+    let index = clusters.iter().position(|cluster| cluster["name"] == name).unwrap();
+    let format = json!({ "stateful_formatter": { "name": "preserve_case" } });
+    http_options(envoy, index)["explicit_http_config"] =
+        json!({ "http_protocol_options": { "header_key_format": format } });
 }
