@@ -80,6 +80,13 @@ impl Document {
         let url = format!("{}/config_dump", address.trim_end_matches('/'));
         match admin_client().get(&url).call() {
             Ok(response) => Self::read_from(response.into_body().into_reader(), url),
+            Err(error @ ureq::Error::StatusCode(403)) => {
+                let reason = format!(
+                    "{error}. If Envoy's file has `admin.allow_paths`, add \
+                     `{{ prefix: /config_dump }}` there"
+                );
+                Err(InputError::whole(&url, reason))
+            }
             Err(error) => {
                 let reason = format!("{error}. Is this the address of Envoy's admin endpoint?");
                 Err(InputError::whole(&url, reason))

@@ -6,6 +6,7 @@
 //! configuration.
 
 mod access;
+mod admin;
 mod buffers;
 mod certificate;
 mod clusters;
@@ -70,6 +71,7 @@ pub(crate) fn check(
 ) -> Result<(), InputError> {
     let guards = gateway.guards();
     check_placement(gateway, &guards, found);
+    admin::check(gateway, found);
 
     let mut sources = identity::Sources::default();
     for guard in &guards {

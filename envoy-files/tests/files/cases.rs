@@ -33,6 +33,7 @@ const CASES: &[Case] = &[
         public_key(it);
         it.listener(0)["address"]["socket_address"]["address"] = json!("0.0.0.0");
     }),
+    ("drain-forbidden", |it| *it.at("admin.allow_paths") = json!([{ "exact": "/ready" }])),
     ("rule-shadowed", |it| it.configure(|config| {
         let mut narrower = config["rules"][0].clone();
         narrower["name"] = json!("refunds");

@@ -1,6 +1,7 @@
 //! Each change of the files in `deploy/` causes exactly one finding.
 
 mod access;
+mod admin;
 mod bootstrap;
 mod cases;
 mod changes;

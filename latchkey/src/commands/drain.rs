@@ -3,7 +3,7 @@
 use clap::Args;
 
 use super::shared::failure::Failure;
-use crate::drain::{Drain, EnvoyAdmin, Outcome};
+use crate::drain::{Drain, EnvoyAdmin, Outcome, is_forbidden};
 use crate::output::{print, print_aside};
 
 pub(crate) const HELP: &str = "\
@@ -21,6 +21,9 @@ Examples:
 const NO_SERVER: &str = "This gateway reaches no server. Start one with the address, token and TLS \
     settings that the gateway has now, and run this command again.";
 
+const ALLOW_PATHS: &str = "If Envoy's file has `admin.allow_paths`, `latchkey check` names the \
+    entries that it lacks.";
+
 /// The arguments of `drain`.
 #[derive(Args, Debug)]
 pub struct DrainArguments {
@@ -37,19 +40,26 @@ pub struct DrainArguments {
 
 pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
     let (drain, outcome) = drain(arguments).await.map_err(|error| {
+        let advice = if is_forbidden(&error) {
+            format!("{ALLOW_PATHS} Envoy reads them only when it starts. For this restart")
+        } else {
+            "Pass the address under `admin` in Envoy's file. If it has none".to_owned()
+        };
         Failure::Unreachable(format!(
-            "{error:#}. Pass the address under `admin` in Envoy's file. If it has none, stop the \
-             traffic to Envoy yourself, and wait until your slowest request has ended \
-             (docs/upgrading.md#the-drain)."
+            "{error:#}. {advice}, stop the traffic to Envoy yourself, and wait until your slowest \
+             request has ended (docs/upgrading.md#the-drain)."
         ))
     })?;
 
     match outcome {
         Outcome::Drained { .. } if arguments.stop => {
             drain.stop_envoy().await.map_err(|error| {
-                Failure::Unreachable(format!(
-                    "{error:#}. Check that its process has ended, and then start Envoy."
-                ))
+                let message =
+                    format!("{error:#}. Check that its process has ended, and then start Envoy.");
+                if is_forbidden(&error) {
+                    return Failure::Unreachable(format!("{message} {ALLOW_PATHS}"));
+                }
+                Failure::Unreachable(message)
             })?;
             print("Drained and stopped. Start Envoy now, unless its supervisor does that.\n")
         }

@@ -40,8 +40,17 @@ impl EnvoyAdmin {
 
         let send = move || agent.run(request)?.into_body().read_to_string();
         let body = tokio::task::spawn_blocking(send).await?;
+        if matches!(body, Err(ureq::Error::StatusCode(403))) {
+            let path = path.split_once('?').map_or(path, |(path, _)| path);
+            return body.with_context(|| format!("{} forbids /{path}", self.url));
+        }
         body.with_context(|| format!("Cannot use Envoy's admin endpoint at {}", self.url))
     }
+}
+
+/// Whether the endpoint has answered 403, as Envoy does for a path outside `admin.allow_paths`.
+pub(crate) fn is_forbidden(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(ureq::Error::StatusCode(403)))
 }
 
 /// Whether the connection was refused or closed. After a timeout or an error status, the endpoint

@@ -4,17 +4,19 @@
 //! Envoy's image has no `latchkey`, so the hook in `deploy/kubernetes/gateway.yaml` takes the same
 //! steps in bash. Its pod always has the filter, so the hook assumes that a missing gauge is
 //! hidden by a `stats_matcher`.
+//!
+//! `envoy-files/src/checks/admin.rs` lists the paths that a drain calls.
 
 mod activity;
 mod admin;
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use tokio::time::{Instant, sleep};
 
 use self::activity::{Activity, GAUGES};
-pub(crate) use self::admin::EnvoyAdmin;
+pub(crate) use self::admin::{EnvoyAdmin, is_forbidden};
 use self::admin::{is_disconnected, is_refused};
 
 /// The longest time that load balancers and idle connections get to leave.
@@ -30,6 +32,8 @@ const QUIET_WHEN_CLOSED: Duration = Duration::from_secs(2);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+const MAY_NOT_HAVE_STOPPED: &str = "Envoy is drained, but may not have stopped";
 
 pub(crate) struct Drain {
     admin: EnvoyAdmin,
@@ -94,11 +98,16 @@ impl Drain {
     /// Ends Envoy, and waits until it is gone, or until its supervisor has started a new one.
     pub(crate) async fn stop_envoy(&self) -> Result<()> {
         // Envoy may exit before it responds.
-        let _may_be_gone = self.admin.post("quitquitquit").await;
+        let refusal = self.admin.post("quitquitquit").await.err().filter(is_forbidden);
 
         let deadline = Instant::now() + EXIT_TIMEOUT;
         while self.may_still_drain().await? {
-            ensure!(Instant::now() < deadline, "Envoy is drained, but may not have stopped");
+            if Instant::now() >= deadline {
+                return Err(match refusal {
+                    Some(refusal) => refusal.context(MAY_NOT_HAVE_STOPPED),
+                    None => anyhow!(MAY_NOT_HAVE_STOPPED),
+                });
+            }
             sleep(POLL_INTERVAL).await;
         }
         Ok(())
@@ -109,7 +118,7 @@ impl Drain {
         match self.admin.get("server_info").await {
             Ok(info) => Ok(info.contains("\"DRAINING\"")),
             Err(error) if is_disconnected(&error) => Ok(!is_refused(&error)),
-            Err(error) => Err(error.context("Envoy is drained, but may not have stopped")),
+            Err(error) => Err(error.context(MAY_NOT_HAVE_STOPPED)),
         }
     }
 

@@ -170,6 +170,21 @@ def supervised():
         gateway.run(f"drain --envoy 127.0.0.1:{proxy.server_port} --stop", 3, "Check that its process has ended")
 
 
+def forbidden():
+    with Gateway("enforce") as gateway:
+        gateway.restart_envoy()
+        proxy = admin_proxy(gateway, stop_envoy=lambda: None)
+        drain = f"drain --envoy 127.0.0.1:{proxy.server_port} --stop"
+
+        proxy.refuses = True
+        refused = gateway.run(drain, 3, "forbids /config_dump").stderr
+        assert "allow_paths" in refused and "Pass the address" not in refused, refused
+
+        proxy.refuses = False
+        refused = gateway.run(drain, 3, "forbids /quitquitquit").stderr
+        assert "allow_paths" in refused, refused
+
+
 def without_gauges():
     with Gateway("enforce") as gateway:
         gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin}", 3, "Cannot use")

@@ -154,6 +154,11 @@ async fn a_drain_says_stopped_for_a_replaced_envoy_but_not_for_a_refusal() -> an
 }
 
 #[tokio::test]
+async fn a_drain_names_the_path_that_the_admin_endpoint_forbids() -> anyhow::Result<()> {
+    run("drain.py", "forbidden").await
+}
+
+#[tokio::test]
 async fn a_drain_tells_hidden_gauges_from_an_envoy_without_the_filter() -> anyhow::Result<()> {
     run("drain.py", "without_gauges").await
 }
