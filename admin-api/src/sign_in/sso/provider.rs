@@ -12,8 +12,8 @@ use openidconnect::core::{
     CoreTokenIntrospectionResponse, CoreTokenType,
 };
 use openidconnect::{
-    AdditionalClaims, AuthorizationCode, Client, ClientId, ClientSecret, CsrfToken,
-    EmptyExtraTokenFields, EndpointMaybeSet, EndpointNotSet, EndpointSet, HttpRequest,
+    AdditionalClaims, AuthorizationCode, ClaimsVerificationError, Client, ClientId, ClientSecret,
+    CsrfToken, EmptyExtraTokenFields, EndpointMaybeSet, EndpointNotSet, EndpointSet, HttpRequest,
     HttpResponse, IdTokenClaims, IdTokenFields, Nonce, PkceCodeChallenge, PkceCodeVerifier,
     RedirectUrl, Scope, StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
 };
@@ -33,7 +33,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// not flood the provider.
 const FRESH: Duration = Duration::from_secs(60);
 
-/// How long a failure to read them is cached.
+/// The shortest time between two reads, after a failure or for a token with an unknown key.
 const TRY_AGAIN: Duration = Duration::from_secs(5);
 
 /// The longest response of a provider, in bytes.
@@ -133,7 +133,7 @@ impl Provider {
 
     /// Where to send the browser, and what it has to return with.
     pub(super) async fn start(&self, callback: String) -> Result<(String, Started), String> {
-        let metadata = self.metadata().await?;
+        let metadata = self.metadata(FRESH).await?;
         let client = self.client(&metadata, callback)?;
         let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
         let flow = CoreAuthenticationFlow::AuthorizationCode;
@@ -154,8 +154,8 @@ impl Provider {
         started: Started,
         code: String,
     ) -> Result<User, String> {
-        let metadata = self.metadata().await?;
-        let client = self.client(&metadata, callback)?;
+        let metadata = self.metadata(FRESH).await?;
+        let client = self.client(&metadata, callback.clone())?;
         let request = client.exchange_code(AuthorizationCode::new(code));
         let request = request.map_err(|error| chain(&error))?.set_pkce_verifier(started.verifier);
         let http = self.http().await?;
@@ -163,7 +163,14 @@ impl Provider {
         let response = response.map_err(|error| chain(&error))?;
 
         let token = response.id_token().ok_or("the provider returned no ID token")?;
-        let claims = token.claims(&client.id_token_verifier(), &started.nonce);
+        let mut claims = token.claims(&client.id_token_verifier(), &started.nonce);
+        // The provider may have begun to sign with a new key. With one key, it may not send a key
+        // id, so any failure of the signature counts.
+        if matches!(claims, Err(ClaimsVerificationError::SignatureVerification(_))) {
+            let metadata = self.metadata(TRY_AGAIN).await?;
+            let client = self.client(&metadata, callback)?;
+            claims = token.claims(&client.id_token_verifier(), &started.nonce);
+        }
         let claims = claims.map_err(|error| chain(&error))?;
         // OpenID Connect Core 1.0, 3.1.3.7, which the library leaves to us.
         if claims.authorized_party().is_some_and(|party| **party != self.settings.client_id) {
@@ -201,12 +208,12 @@ impl Provider {
         Ok(client.set_redirect_uri(callback))
     }
 
-    /// The provider's endpoints and signing keys, from the cache or by OIDC discovery. One request
-    /// at a time reads them, and others wait for its result.
-    async fn metadata(&self) -> Result<Arc<CoreProviderMetadata>, String> {
+    /// The provider's endpoints and signing keys, by OIDC discovery unless the cache is younger
+    /// than `max_age`. One request at a time reads them, and others wait for its result.
+    async fn metadata(&self, max_age: Duration) -> Result<Arc<CoreProviderMetadata>, String> {
         let mut known = self.known.lock().await;
         if let Some((read_at, metadata)) = &*known
-            && read_at.elapsed() < if metadata.is_ok() { FRESH } else { TRY_AGAIN }
+            && read_at.elapsed() < if metadata.is_ok() { max_age } else { TRY_AGAIN }
         {
             return metadata.clone();
         }

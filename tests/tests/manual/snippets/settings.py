@@ -3,12 +3,13 @@
 import json
 import os
 import re
+import subprocess
 import time
 import unittest
 from urllib.parse import parse_qsl, urlsplit
 
 from rig.case import Case
-from rig.client import LOGIN_KEY, call, jwt, tls_context
+from rig.client import LOGIN_KEY, call, encode, jwt, tls_context
 from rig.programs import is_listening, until
 from rig.server import Server
 from rig.service import Reply, Service
@@ -54,14 +55,31 @@ class IdentityProvider(Service):
     def __init__(self):
         super().__init__(self.answer)
         self.issuer = f"http://{self.address}/realms/staff"
+        self.keys, self.sign, self.claims = [], jwt, {}
+
+    def use_new_key(self, file):
+        """Publishes only this new RSA key, and signs with it."""
+
+        def openssl(*arguments, data=b""):
+            return subprocess.run(["openssl", *arguments], input=data, capture_output=True, check=True).stdout
+
+        def sign(**claims):
+            signed = ".".join(encode(json.dumps(part).encode()) for part in ({"alg": "RS256", "kid": file.name}, claims))
+            return signed + "." + encode(openssl("dgst", "-sha256", "-sign", file, data=signed.encode()))
+
+        openssl("genrsa", "-out", file, "2048")
+        modulus = openssl("rsa", "-in", file, "-noout", "-modulus").decode().split("=")[1]
+        self.keys = [{"kty": "RSA", "kid": file.name, "n": encode(bytes.fromhex(modulus)), "e": "AQAB"}]
+        self.sign = sign
 
     def answer(self, request):
         if request.path.endswith("/keys"):
-            return Reply(200, {"keys": []})
+            return Reply(200, {"keys": self.keys})
         if request.path.endswith("/token"):
             group, nonce = dict(parse_qsl(request.body.decode()))["code"].split(".")
             now = int(time.time())
-            token = jwt(iss=self.issuer, aud="latchkey", sub="maria", iat=now, exp=now + 3600, nonce=nonce, groups=[group])
+            claims = {"iss": self.issuer, "aud": "latchkey", "sub": "maria", "iat": now, "exp": now + 3600}
+            token = self.sign(nonce=nonce, groups=[group], **claims | self.claims)
             return Reply(200, {"access_token": "unused", "token_type": "Bearer", "id_token": token})
         return Reply(200, {
             "issuer": self.issuer,
@@ -70,7 +88,7 @@ class IdentityProvider(Service):
             "jwks_uri": f"{self.issuer}/keys",
             "response_types_supported": ["code"],
             "subject_types_supported": ["public"],
-            "id_token_signing_alg_values_supported": ["HS256"],
+            "id_token_signing_alg_values_supported": ["HS256", "RS256"],
         })
 
 
@@ -116,16 +134,45 @@ class Access(unittest.TestCase):
         ended = call(port, "GET", callback, headers=cookies(started))
         return call(port, "GET", "/api/v1/me", headers=cookies(ended))
 
-    def test_single_sign_on_gives_each_group_its_rights(self):
+    def serve_single_sign_on(self):
+        provider = IdentityProvider()
         settings = snippet("docs/access-details.md", "Single sign-on", "toml")
         self.assertIn(snippet("docs/settings.md", "admin_oidc_issuer", "toml"), settings)
         self.server.write("latchkey-oidc", LOGIN_KEY.decode())
-        self.server.serve(re.sub(r"https://[^/]+", f"http://{IdentityProvider().address}", settings))
+        self.server.serve(re.sub(r"https://[^/]+", f"http://{provider.address}", settings))
+        return provider
 
+    def test_single_sign_on_gives_each_group_its_rights(self):
+        self.serve_single_sign_on()
         self.assertEqual(self.sign_in("payments-oncall").json()["role"], "operator")
         viewer = self.sign_in("cards-team").json()
         self.assertEqual((viewer["role"], viewer["namespaces"]), ("viewer", ["cards"]))
         self.assertEqual(self.sign_in("others").status, 401)
+
+    def test_single_sign_on_reads_times_and_booleans_that_are_texts(self):
+        provider = self.serve_single_sign_on()
+        for is_verified in ("true", "false"):
+            provider.claims = {"updated_at": "2026-12-23T10:59:07.841Z", "email": "m@bank.example", "email_verified": is_verified}
+            signed_in = self.sign_in("cards-team")
+            self.assertEqual(signed_in.status, 200)
+            self.assertEqual("m@bank.example" in signed_in.json()["actor"], is_verified == "true")
+
+    def test_single_sign_on_refuses_a_token_with_a_second_audience(self):
+        self.serve_single_sign_on().claims = {"aud": ["latchkey", "project"]}
+        self.assertEqual(self.sign_in("cards-team").status, 401)
+
+    def test_single_sign_on_follows_a_new_signing_key(self):
+        provider = self.serve_single_sign_on()
+        provider.use_new_key(self.server.folder / "first.pem")
+        self.assertEqual(self.sign_in("cards-team").status, 200)
+
+        provider.use_new_key(self.server.folder / "second.pem")
+        time.sleep(5)  # The server reads the keys at most this often.
+        self.assertEqual(self.sign_in("cards-team").status, 200)
+
+        provider.use_new_key(self.server.folder / "unpublished.pem")
+        provider.keys = []
+        self.assertEqual(self.sign_in("cards-team").status, 401)
 
     def test_the_server_keeps_its_keys_in_postgres(self):
         self.server.write("db", "password")
