@@ -50,6 +50,19 @@ class Contract(Case):
         self.assertEqual(self.described_headers(self.runs("key", **PAYOUT)), set())
         self.assertEqual(self.described_headers(self.replays("key", **PAYOUT)), {"Idempotent-Replayed"})
 
+    def test_a_success_in_doubt_has_its_standing(self):
+        response = self.runs("key", reply=Reply(201, headers={"idempotency-outcome": "ambiguous"}), **PAYOUT)
+        self.assertEqual(self.described_headers(response), {"Idempotency-Key-Standing", "X-Should-Retry"})
+
+    def test_the_services_own_values_fit(self):
+        headers = {"retry-after": "Wed, 21 Oct 2026 07:28:00 GMT", "x-should-retry": "False"}
+        response = self.runs("key", reply=Reply(201, headers=headers), **PAYOUT)
+        self.assertEqual(self.described_headers(response), {"Retry-After", "X-Should-Retry"})
+
+    def test_successes_and_errors_have_the_same_headers(self):
+        responses = OPERATION["responses"]
+        self.assertEqual(responses["201"]["headers"], resolved(responses["5XX"])["headers"])
+
     def test_the_gateway_takes_the_keys_that_the_parameter_allows(self):
         [parameter] = map(resolved, OPERATION["parameters"])
         for key in ("k", "k" * 255, "k" * 256):
