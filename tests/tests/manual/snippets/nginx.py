@@ -22,7 +22,7 @@ class NginxCase(Case):
         self.guard('"paths": ["/"], "match": { "methods": ["POST", "PUT"] }', host=TO_PROXY)
         self.up, self.down = self.service.address, f"127.0.0.1:{self.envoy.reserve_port()}"
 
-    def nginx(self, first, second=None, *, upstream="", server="", location="", header=ADD_HEADER, max_fails=0):
+    def nginx(self, first, second=None, *, http="", upstream="", server="", location="", header=ADD_HEADER, max_fails=0):
         """Each request goes to the first host first. The other arguments are lines for these blocks."""
         backup = f"server {second} max_fails={max_fails} backup;" if second else ""
         # For root, nginx would look for the group "nobody", which Debian lacks.
@@ -32,6 +32,7 @@ class NginxCase(Case):
             http {{
                 access_log off; {TEMPORARY}
                 {MAP}
+                {http}
                 upstream service {{ server {first} max_fails={max_fails} fail_timeout=1h; {backup} {upstream} }}
                 server {{
                     listen 127.0.0.1:{self.envoy.proxy_port};
@@ -87,6 +88,13 @@ class Recipe(NginxCase):
     def test_the_retry_runs_once_if_nginx_has_given_up_on_all_hosts(self):
         self.nginx(self.down, self.down, max_fails=1)
         self.runs_after_the_outage()
+
+    def test_a_name_that_cannot_be_resolved_leaves_the_key_stuck(self):
+        resolver = f"resolver {self.down}; resolver_timeout 1s;"
+        by_name = f"location ~ . {{ {ADD_HEADER} set $name service.invalid; proxy_pass http://$name; }}"
+        self.nginx(self.up, server=resolver + by_name)
+        self.assertEqual(self.stops("key").status, 502)
+        self.rejects("outcome-unknown", "key")
 
     def test_a_crash_on_a_reused_connection_does_not_run_again(self):
         self.nginx(self.up, upstream="keepalive 4;", location='proxy_http_version 1.1; proxy_set_header Connection "";')
@@ -150,6 +158,21 @@ class ErrorPages(NginxCase):
     def test_a_fallback_runs_each_request_once(self):
         self.nginx(self.down, server=self.fallback(self.up))
         self.protects()
+
+    def fall_back_to_second_proxy(self, header):
+        """The second proxy reaches no server."""
+        second = f"127.0.0.1:{self.envoy.reserve_port()}"
+        proxy = f"server {{ listen {second}; location / {{ {header} proxy_pass http://{self.down}; }} }}"
+        self.nginx(self.up, http=proxy, server=self.fallback(second))
+
+    def test_a_crash_before_a_second_proxy_without_the_line_does_not_run_again(self):
+        self.fall_back_to_second_proxy(header="")
+        self.holds("key")
+
+    def test_a_second_proxy_with_the_line_repeats_a_crash_as_the_manual_warns(self):
+        self.fall_back_to_second_proxy(header=ADD_HEADER)
+        self.runs("key", reply=crash)
+        self.runs("key")
 
     def test_a_page_without_the_line_leaves_the_key_stuck(self):
         self.nginx(self.down, server="error_page 502 @sorry; location @sorry { return 502 Sorry; }")
