@@ -31,11 +31,11 @@ pub(in crate::config) struct Retry {
     /// ```json
     /// "retry": { "budget": { "ratio": 0.2 } }
     /// ```
-    pub(in crate::config) budget: Option<RetryBudget<10>>,
+    pub(in crate::config) budget: Option<RetryBudget>,
     /// The same kind of limit as `budget`, for each client alone. Further retries get 429. `null` turns the
     /// budget off. With `client.fixed`, it is off by default, because that client stands for all callers.
     /// Rules for events keep it.
-    pub(in crate::config) client_budget: Option<RetryBudget<1>>,
+    pub(in crate::config) client_budget: Option<RetryBudget>,
 }
 
 /// A random `Retry-After` from 1 to `base_s` × 2^attempt seconds, at most `cap_s` ("full jitter").
@@ -55,15 +55,15 @@ pub(in crate::config) struct Backoff {
 /// `window_s`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(rename = "RetryBudgetFrom{DEFAULT_MIN_PER_S}"))]
 #[serde(deny_unknown_fields, default)]
-pub(in crate::config) struct RetryBudget<const DEFAULT_MIN_PER_S: u32> {
+pub(in crate::config) struct RetryBudget {
     /// How many retries each first attempt earns, 0 to 1, with up to three decimals.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = RATIO_MAX)))]
     pub(in crate::config) ratio: f64,
-    /// How many retries per second are allowed even without first attempts, 0 to 1,000,000.
+    /// How many retries per second are allowed even without first attempts, 0 to 1,000,000. The default
+    /// is 10 in `budget`, and 1 in `client_budget`.
     #[cfg_attr(feature = "schema", schemars(range(max = MIN_PER_S_MAX)))]
-    pub(in crate::config) min_per_s: u32,
+    pub(in crate::config) min_per_s: Option<u32>,
     /// The time over which Latchkey counts, 1 to 3,600 s.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = WINDOW_MAX_S)))]
     pub(in crate::config) window_s: u32,
@@ -91,11 +91,9 @@ impl Default for Backoff {
     }
 }
 
-impl<const DEFAULT_MIN_PER_S: u32> Default for RetryBudget<DEFAULT_MIN_PER_S> {
-    /// A tenth is the usual advice against overload, and the window is Finagle's. The minimum lets
-    /// rules with little traffic retry. A rule's is higher than a client's, so that one client cannot
-    /// use it up.
+impl Default for RetryBudget {
+    /// A tenth is the usual advice against overload, and the window is Finagle's.
     fn default() -> Self {
-        Self { ratio: 0.1, min_per_s: DEFAULT_MIN_PER_S, window_s: 10 }
+        Self { ratio: 0.1, min_per_s: None, window_s: 10 }
     }
 }

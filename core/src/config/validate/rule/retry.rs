@@ -6,18 +6,23 @@ use crate::budget::{Budget, Limits, MIN_PER_S_MAX, RATIO_MAX, WINDOW_MAX_S};
 use crate::config::{RetryRule, raw};
 use crate::http::retry_after::Backoff;
 
+/// The defaults of `min_per_s`, which lets rules with little traffic retry. A rule's is higher than
+/// a client's, so that one client cannot use it up.
+const RULE_MIN_PER_S: u32 = 10;
+const CLIENT_MIN_PER_S: u32 = 1;
+
 pub(super) fn retry(field: &Field<'_>, raw: &raw::Retry) -> RetryRule {
     let retry_after_max_s = raw.retry_after_max_s;
     field.at("retry_after_max_s").range(retry_after_max_s, 0, RETRY_AFTER_MAX_S);
+    let budget = |name: &str, written: &Option<raw::RetryBudget>, default_min_per_s: u32| {
+        written.as_ref().map(|written| limits(&field.at(name), written, default_min_per_s))
+    };
     RetryRule {
         retry_after_max_s,
         backoff: backoff(&field.at("backoff"), &raw.backoff),
         budget: Budget {
-            rule: raw.budget.as_ref().map(|budget| limits(&field.at("budget"), budget)),
-            client: raw
-                .client_budget
-                .as_ref()
-                .map(|budget| limits(&field.at("client_budget"), budget)),
+            rule: budget("budget", &raw.budget, RULE_MIN_PER_S),
+            client: budget("client_budget", &raw.client_budget, CLIENT_MIN_PER_S),
         },
     }
 }
@@ -32,8 +37,9 @@ fn backoff(field: &Field<'_>, raw: &raw::Backoff) -> Backoff {
     Backoff { base_s, cap_s }
 }
 
-fn limits<const MIN_PER_S: u32>(field: &Field<'_>, raw: &raw::RetryBudget<MIN_PER_S>) -> Limits {
+fn limits(field: &Field<'_>, raw: &raw::RetryBudget, default_min_per_s: u32) -> Limits {
     let raw::RetryBudget { ratio, min_per_s, window_s } = *raw;
+    let min_per_s = min_per_s.unwrap_or(default_min_per_s);
     field.at("ratio").range(ratio, 0.0, RATIO_MAX);
     field.at("min_per_s").range(min_per_s, 0, MIN_PER_S_MAX);
     field.at("window_s").range(window_s, 1, WINDOW_MAX_S);
