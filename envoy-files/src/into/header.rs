@@ -67,12 +67,17 @@ fn refuse_several_chains(target: &Target<'_>, header: &str, plan: &mut Plan) {
     plan.refusals.add(Lint::ClientForgeable, place, what, instead);
 }
 
-/// Plans an early header mutation for each header in which a filter names clients.
+/// Plans an early header mutation for each header that names clients and that a caller could forge.
 /// Envoy applies it before any filter runs, so no route can turn the removal off.
 fn remove_early(target: &Target<'_>, plan: &mut Plan) {
+    let gateway = target.gateway;
     let manager = target.manager;
-    let mut headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();
-    headers.retain(|header| should_remove(manager, header));
+    let mut headers: Vec<&str> = Vec::new();
+    for rule in &target.config.rules {
+        let is_exposed =
+            |header: &&str| should_remove(gateway, manager, &manager.filters, rule, header);
+        headers.extend(client_headers(rule).filter(is_exposed));
+    }
     headers.sort_unstable();
     headers.dedup();
 

@@ -192,12 +192,17 @@ fn another_spelling_cannot_bring_its_own_name_through_an_open_route() {
 }
 
 #[test]
-fn a_callers_own_name_is_removed_even_if_every_route_authenticates() {
-    for setter in [api_keys("a", "alice"), issuer("login"), authz("a", &json!({ "prefix": "X-U" }))]
-    {
-        let mut new = fitted(&behind(setter), &with_rules(BY_HEADER));
+fn a_callers_own_name_is_removed_if_the_login_may_leave_it_although_every_route_authenticates() {
+    for (setter, is_removed) in [
+        (authz("a", &json!({ "prefix": "X-U" })), true),
+        (api_keys("a", "alice"), false),
+        (issuer("login"), false),
+    ] {
+        let old = with_open_route(setter, &json!({ "path": "/health" }));
+        let mut new = fitted(&old, &with_rules(BY_HEADER));
         let early = &new.manager(0, "early_header_mutation_extensions")[0];
-        assert_eq!(early["typed_config"]["mutations"], json!([{ "remove": "x-user" }]));
+        let removal = json!([{ "remove": "x-user" }]);
+        assert_eq!(early["typed_config"]["mutations"] == removal, is_removed, "{early}");
     }
 }
 

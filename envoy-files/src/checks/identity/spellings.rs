@@ -49,10 +49,24 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
     found.add(Lint::ClientForgeable, case.place(route.node.path()), what, instead);
 }
 
-/// Whether `envoy-config --into` should make Envoy remove `header` from incoming requests. A filter
-/// writes it, so honest clients never send one. That filter may let a caller in without naming it.
-pub(crate) fn should_remove(manager: &Manager<'_>, header: &str) -> bool {
-    is_written_by_filter(&manager.filters, header) && !is_removed_early(manager, header)
+/// Whether `envoy-config --into` should make Envoy remove `header` from incoming requests. That is
+/// so if a client's own value can get past `filters`, and honest clients never send one.
+pub(crate) fn should_remove<'a>(
+    gateway: &Gateway<'a>,
+    manager: &Manager<'a>,
+    filters: &[Filter<'_>],
+    rule: &Rule,
+    header: &str,
+) -> bool {
+    // `ext_authz` leaves a caller's own value if it lets the caller in without a name.
+    let mut configs =
+        filters.iter().filter(|filter| filter.kind == "ExtAuthz").filter_map(Filter::config);
+    let may_keep_it = configs.any(|config| {
+        opaque::authz_only_sets(&config, header) || config.is_true("failure_mode_allow")
+    });
+    is_written_by_filter(filters, header)
+        && !is_removed_early(manager, header)
+        && (may_keep_it || !open_routes(gateway, manager, filters, rule, header).is_empty())
 }
 
 /// The routes that only other spellings of the rule's paths take, and on which no filter sets or
