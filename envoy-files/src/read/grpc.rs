@@ -3,9 +3,12 @@
 
 use super::{Filter, Gateway, HTTP_2, HTTP_3, Manager, Route, negotiates_protocol, protocol};
 
+/// Without this setting, a transcoder chooses a new route for the gRPC method.
+const KEEPS_ROUTE: &str = "match_incoming_request_route";
+
 impl Gateway<'_> {
-    /// Whether the route's service may speak gRPC: its cluster can use HTTP/2 or HTTP/3, or this
-    /// document does not show the cluster.
+    /// Whether the route's service may speak gRPC: its cluster can use HTTP/2, HTTP/3 or trailers,
+    /// or this document does not show the cluster.
     pub(crate) fn may_lead_to_grpc(&self, route: &Route<'_>) -> bool {
         let names = route.clusters();
         let is_chosen_per_request = route.forwards() && names.is_empty();
@@ -17,6 +20,7 @@ impl Gateway<'_> {
             negotiates_protocol(cluster)
                 || protocol(cluster, HTTP_2).is_some()
                 || protocol(cluster, HTTP_3).is_some()
+                || cluster.value().to_string().contains("enable_trailers")
         })
     }
 
@@ -38,7 +42,7 @@ impl Gateway<'_> {
         let keeps_route = if filter.kind == "GrpcJsonTranscoder" {
             // A route's configuration replaces the filter's.
             let config = route.per_filter(filter.name()).or_else(|| filter.config());
-            config.is_some_and(|config| config.is_true("match_incoming_request_route"))
+            config.is_some_and(|config| config.is_true(KEEPS_ROUTE))
         } else {
             filter.is_grpc_bridge()
         };
@@ -47,10 +51,12 @@ impl Gateway<'_> {
     }
 }
 
-/// Whether a filter may get gRPC to a service although its route leads to HTTP/1. It may choose
-/// another route by the path of the gRPC method, or translate the call back.
+/// Whether a filter may get gRPC to a service although its route leads to HTTP/1, as by choosing
+/// another route for the path of the gRPC method. Any filter may that is not known to keep the route.
 fn may_deliver_grpc(filter: &Filter<'_>) -> bool {
-    let is_reverse_bridge = filter.node.value().to_string().contains("grpc_http1_reverse_bridge");
-    let is_program = matches!(filter.kind, "ExternalProcessor" | "Lua" | "Wasm");
-    is_reverse_bridge || is_program || filter.clears_route()
+    let keeps_route = filter.is_router()
+        || matches!(filter.kind, "Cors" | "Compressor" | "LocalRateLimit" | "RBAC")
+        || filter.is_for_grpc()
+        || filter.config().is_some_and(|config| config.is_true(KEEPS_ROUTE));
+    !keeps_route
 }

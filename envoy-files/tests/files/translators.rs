@@ -45,13 +45,15 @@ fn a_route_to_http1_stays_detached_next_to_a_bridge_for_other_routes() {
 
 #[test]
 fn a_transcoder_is_refused_if_a_guarded_request_may_reach_grpc() {
-    let changes: [fn(&mut Bootstrap); 8] = [
+    let changes: [fn(&mut Bootstrap); 10] = [
         |it| it.at(CLUSTER)["http2_protocol_options"] = json!({}),
         |it| it.at(CLUSTER)["protocol_selection"] = json!("USE_DOWNSTREAM_PROTOCOL"),
         |it| *it.route(0, "route") = json!({ "cluster_header": "x-cluster" }),
         |it| *it.route(0, "route.cluster") = json!("elsewhere"),
         |it| it.filters(0)[1]["typed_config"]["match_incoming_request_route"] = json!(false),
         |it| *it.route(0, "typed_per_filter_config.users") = transcoder()["typed_config"].clone(),
+        |it| it.at(CLUSTER)["http_protocol_options"] = json!({ "enable_trailers": true }),
+        |it| it.filters(0).insert(3, filter("module", "golang.v3alpha.Config")),
         |it| it.filters(0).insert(3, filter("script", "lua.v3.Lua")),
         |it| it.filters(0).insert(3, filter("back", "grpc_http1_reverse_bridge.v3.FilterConfig")),
     ];

@@ -54,12 +54,12 @@ pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
     match outcome {
         Outcome::Drained { .. } if arguments.stop => {
             drain.stop_envoy().await.map_err(|error| {
-                let message =
-                    format!("{error:#}. Check that its process has ended, and then start Envoy.");
-                if is_forbidden(&error) {
-                    return Failure::Unreachable(format!("{message} {ALLOW_PATHS}"));
-                }
-                Failure::Unreachable(message)
+                let advice = if is_forbidden(&error) {
+                    format!("Stop it yourself, and then start Envoy. {ALLOW_PATHS}")
+                } else {
+                    "Check that its process has ended, and then start Envoy.".to_owned()
+                };
+                Failure::Unreachable(format!("{error:#}. {advice}"))
             })?;
             print("Drained and stopped. Start Envoy now, unless its supervisor does that.\n")
         }
