@@ -249,8 +249,8 @@ lints! {
         => "Check that a server is ready, that Envoy can reach it, and that both have the same \
             token. Envoy's log has the reason of each failed call.";
     DrainForbidden = ("drain-forbidden", Warning):
-        "Envoy's admin endpoint answers 403 to a call that `latchkey drain` needs. A restart \
-         without a drain cuts off running requests, and leaves their keys stuck."
+        "Envoy's admin endpoint answers 403 to a call that `latchkey drain` needs. If Envoy \
+         stops without a drain, it cuts off running requests, and leaves their keys stuck."
         => "Add the finding's entries to `admin.allow_paths`. Envoy compares the query too, so use \
             `prefix`. These paths can stop Envoy, so let the endpoint listen only on loopback.";
     DrainingUnguarded = ("draining-unguarded", Error):

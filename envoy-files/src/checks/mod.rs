@@ -10,8 +10,6 @@ mod admin;
 mod buffers;
 mod certificate;
 mod clusters;
-mod cors;
-mod header_case;
 mod headers;
 mod identity;
 mod inner;
@@ -183,15 +181,15 @@ fn check_as_enforced(case: &Case<'_>, found: &mut Findings) {
     buffers::check(case, found);
     replies::check(case, found);
     markers::check(case, found);
-    responses::check(case, found);
+    responses::losses::check(case, found);
     repeats::check(case, found);
     inner::check(case, found);
     timeouts::check(case, found);
     listening::check(case, found);
     clusters::check_enforced(case, found);
     headers::check(case, found);
-    header_case::check(case, found);
-    cors::check(case, found);
+    responses::header_case::check(case, found);
+    responses::cors::check(case, found);
 }
 
 /// The embedded configuration of a filter.

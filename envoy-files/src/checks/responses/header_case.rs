@@ -3,13 +3,13 @@
 
 use latchkey_core::config::Execute;
 
-use super::{Case, Findings, Lint};
+use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::http_options;
 
 const FORMATTER: &str = "http_protocol_options.header_key_format.stateful_formatter";
 
-pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+pub(in crate::checks) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         let responses =
             if rule.execute == Execute::Attached { "replays" } else { "guarded responses" };

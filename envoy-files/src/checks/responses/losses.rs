@@ -6,7 +6,7 @@
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
 
-use super::{Case, Findings, Inner, Lint, Place, executing};
+use crate::checks::{Case, Findings, Inner, Lint, Place, executing};
 use crate::node::Node;
 use crate::read::{HTTP_2, HTTP_3, http_options, protocol};
 use crate::rules::execute_cluster;
@@ -18,7 +18,7 @@ const LIMITS: [(&str, u64, u64); 2] =
 
 const OPTIONS: &str = "common_http_protocol_options";
 
-pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+pub(in crate::checks) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         let services = services(case, rule);
         for service in &services {

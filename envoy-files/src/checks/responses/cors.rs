@@ -4,13 +4,13 @@
 use latchkey_core::config::Rule;
 use latchkey_core::request::headers::EXPOSE;
 
-use super::{Case, Findings, Lint};
+use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
 
 /// What a script must read to recognise a replay, and to know whether and when to retry.
 const NEEDED: [&str; 3] = ["idempotent-replayed", "retry-after", "x-should-retry"];
 
-pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+pub(in crate::checks) fn check(case: &Case<'_>, found: &mut Findings) {
     let Some(filter) = case.guard.before().iter().find(|filter| filter.kind == "Cors") else {
         return;
     };
