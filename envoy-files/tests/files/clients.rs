@@ -107,7 +107,7 @@ fn an_optional_login_lets_in_every_issuer_unless_an_alternative_names_one() {
             json!({ "requires_any": { "requirements": [optional] } }),
             json!({ "requires_all": { "requirements": [named, optional] } }),
         ] {
-            assert_eq!(refusal(&requiring(open), rules).lint.id(), "clients-collide");
+            assert!(refusal(&requiring(open), rules).what.contains("each other's responses"));
         }
         let one = requiring(json!({ "requires_any": { "requirements": [named, optional] } }));
         assert!(run(&one, &with_rules(rules)).is_ok());

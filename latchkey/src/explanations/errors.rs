@@ -22,9 +22,7 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         Kind::RequestInProgress => (
             "409",
             "An earlier attempt is running, or Latchkey is [asking the service](asking.md) about \
-             it. Under [`once_per`](orders.md), that can be another request for the same order. \
-             Under [`one_at_a_time`](sessions.md), this error is not retryable, because the \
-             request could then run twice.",
+             it. Under [`once_per`](orders.md), that can be another request for the same order.",
         ),
         Kind::OutcomeUnknown => (
             "409, 502, 504",

@@ -358,8 +358,10 @@ fn stats_shows_request_outcomes() {
         all.find(|whole| whole["rule"] == "payments" && whole["completions"] == 1).cloned()
     });
     assert_eq!(whole["first_executions"], 2, "{whole}");
-    let told = world.run(&["stats", "--by", "client"]).ok().out;
-    for wanted in ["payments", "\\u{1b}[2J", "Needs decision              1"] {
+    let told = eventually("the store has the gateway's results", || {
+        Some(world.run(&["stats", "--by", "client"]).ok().out).filter(|it| it.contains("payments"))
+    });
+    for wanted in ["\\u{1b}[2J", "Needs decision              1"] {
         assert!(told.contains(wanted), "{wanted}: {told}");
     }
     assert!(told.starts_with("The last 15 minutes\n"), "{told}");

@@ -35,7 +35,7 @@ async fn a_job_with_an_expired_token_uses_up_no_other_callers_retries() {
                 site.send(0, payment(&format!("job-{job}")).with("x-answer", "401")).await;
             }
         }
-        assert_eq!(site.status_of(payment("bob").with("x-answer", "401")).await, 401);
+        assert_eq!(site.status_of(payment("bob").with("x-answer", "403")).await, 403);
         assert_eq!(site.status_of(payment("bob")).await, expected, "{retry}");
     }
 }
