@@ -75,11 +75,11 @@ assert {"name": "LATCHKEY_ADMIN_ENVIRONMENT", "value": "1000000"} in environment
 paths = [it["value"] for it in environment if it["name"].endswith("_FILE")]
 assert sorted(paths) == ["/run/latchkey/secret", "/run/latchkey/token"], paths
 
-# The schema has exactly the server's settings, but not those that the chart sets.
+# The schema has exactly the server's settings, but not those that the chart sets or the server refuses.
 table = (ROOT / "latchkey/src/config/table.rs").read_text()
 known = set(re.findall(r'name: "([a-z0-9_]+)",', table))
 assert len(known) == table.count(" = Row {"), "cannot read all settings of table.rs"
-reserved = {"store", "token_file", "tls_cert_file", "tls_key_file"}
+reserved = {"store", "token_file", "tls_cert_file", "tls_key_file", "sqlite_synchronous"}
 allowed = known - reserved | {"config", "server", "ca_file", "admin_token"}
 schema = json.loads((ROOT / "deploy/helm/latchkey/values.schema.json").read_text())
 listed = set(schema["properties"]["settings"]["propertyNames"]["enum"])
@@ -230,7 +230,7 @@ for wrong, name in [
     ({"extraContainers": [{"name": "proxy", "imgae": "proxy"}]}, "imgae"),
     ({"resources": {"limtis": {"cpu": 1}}}, "limtis"),
     ({"pod": {"containers": [{"name": "latchkey"}]}}, "`container`"),
-    *(({"settings": {it: "a"}}, it) for it in ["gateway_ca_flie", "sqlite_synchronous", "token", "secret", *reserved]),
+    *(({"settings": {it: "a"}}, it) for it in ["gateway_ca_flie", "token", "secret", *reserved]),
     ({"extraEnv": [{"name": "LATCHKEY_GATEWAY_CA_FLIE", "value": "a"}]}, "LATCHKEY_GATEWAY_CA_FLIE"),
     ({"podLabels": {"app.kubernetes.io/name": "a"}}, "app.kubernetes.io/name"),
     ({"preStopSeconds": 21}, "terminationGracePeriodSeconds to at least 31"),
