@@ -175,6 +175,18 @@ pub fn unknown_in_session(timed_out: bool) -> Problem {
     Problem::new(Kind::OutcomeUnknown, unknown_status(timed_out), detail)
 }
 
+/// What a session's request gets in place of `problem`, which invites a retry with the same key.
+pub(super) fn check_first(problem: &Problem) -> Problem {
+    let detail = if problem.kind == Kind::OutcomeUnknown {
+        "The service may still process this request. Check whether it has completed before you \
+         send it again."
+    } else {
+        "This request was not sent. Check whether an earlier request of this session has \
+         completed before you send it again."
+    };
+    Problem { retryable: false, ..Problem::new(problem.kind, problem.status, detail) }
+}
+
 const fn unknown_status(timed_out: bool) -> u16 {
     if timed_out { 504 } else { 502 }
 }

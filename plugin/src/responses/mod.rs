@@ -59,10 +59,6 @@ pub struct HttpResponse {
 
 const RETRY_AFTER: &str = "retry-after";
 
-/// What a session's request is told where a request with a key would be told to retry.
-const CHECK_FIRST: &str = "Check whether this request, or an earlier one of this session, has \
-                           completed before you send it again.";
-
 /// The access log's outcome for a request that ran, and got the upstream's own response.
 pub const EXECUTED: &str = "executed";
 
@@ -101,8 +97,7 @@ impl HttpResponse {
         // A session's request has no key. Once an earlier request has ended, a retry gets no
         // replay, and would pay again.
         if rule.is_session && problem.retryable {
-            problem =
-                Problem { retryable: false, ..Problem::new(problem.kind, status, CHECK_FIRST) };
+            problem = errors::check_first(&problem);
         }
 
         Self {

@@ -492,5 +492,6 @@ fn no_error_invites_a_sessions_request_to_come_again() {
         assert_eq!(first_header(&response.headers, "retry-after"), None);
         let page = String::from_utf8(response.for_reader(Reader::Person).unwrap().body).unwrap();
         assert!(!page.contains("processed twice") && !page.contains("same key"), "{page}");
+        assert_eq!(page.contains("was not sent"), kind != Kind::OutcomeUnknown, "{page}");
     }
 }
