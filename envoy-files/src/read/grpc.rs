@@ -1,7 +1,10 @@
 //! Tells on which routes a filter may turn requests into gRPC. A listener's filters run for all its
 //! routes, although a transcoder usually serves only some of them.
 
-use super::{Filter, Gateway, HTTP_2, HTTP_3, Manager, Route, negotiates_protocol, protocol};
+use super::{
+    Filter, Gateway, HTTP_2, HTTP_3, Manager, Route, http_options, negotiates_protocol, protocol,
+};
+use crate::node::Node;
 
 /// Without this setting, a transcoder chooses a new route for the gRPC method.
 const KEEPS_ROUTE: &str = "match_incoming_request_route";
@@ -20,7 +23,7 @@ impl Gateway<'_> {
             negotiates_protocol(cluster)
                 || protocol(cluster, HTTP_2).is_some()
                 || protocol(cluster, HTTP_3).is_some()
-                || cluster.value().to_string().contains("enable_trailers")
+                || has_trailers(cluster)
         })
     }
 
@@ -49,6 +52,12 @@ impl Gateway<'_> {
 
         keeps_route && !self.may_lead_to_grpc(route) && !later.any(may_deliver_grpc)
     }
+}
+
+/// Whether the cluster passes trailers over HTTP/1, which is enough for gRPC.
+fn has_trailers(cluster: &Node<'_>) -> bool {
+    let options = http_options(cluster).and_then(|options| options.get("explicit_http_config"));
+    options.as_ref().unwrap_or(cluster).is_true("http_protocol_options.enable_trailers")
 }
 
 /// Whether a filter may get gRPC to a service although its route leads to HTTP/1, as by choosing

@@ -100,14 +100,16 @@ fn an_optional_login_lets_in_every_issuer_unless_an_alternative_names_one() {
     };
     let (named, optional) = (json!({ "provider_name": "a" }), json!({ "allow_missing": {} }));
 
-    for rules in [RULES, BY_HEADER] {
+    for (rules, id) in [(RULES, "cannot-be-added"), (BY_HEADER, "clients-collide")] {
         for open in [
             optional.clone(),
             json!({ "allowMissingOrFailed": {} }),
             json!({ "requires_any": { "requirements": [optional] } }),
             json!({ "requires_all": { "requirements": [named, optional] } }),
         ] {
-            assert!(refusal(&requiring(open), rules).what.contains("each other's responses"));
+            let refusal = refusal(&requiring(open), rules);
+            assert_eq!(refusal.lint.id(), id);
+            assert!(refusal.what.contains("each other's responses"));
         }
         let one = requiring(json!({ "requires_any": { "requirements": [named, optional] } }));
         assert!(run(&one, &with_rules(rules)).is_ok());

@@ -44,8 +44,15 @@ fn a_route_to_http1_stays_detached_next_to_a_bridge_for_other_routes() {
 }
 
 #[test]
+fn trailers_that_are_turned_off_carry_no_grpc() {
+    let mut old = shop();
+    old.at(CLUSTER)["http_protocol_options"] = json!({ "enable_trailers": false });
+    assert!(run(&old, &with_rules(RULES)).is_ok());
+}
+
+#[test]
 fn a_transcoder_is_refused_if_a_guarded_request_may_reach_grpc() {
-    let changes: [fn(&mut Bootstrap); 10] = [
+    let changes: [fn(&mut Bootstrap); 11] = [
         |it| it.at(CLUSTER)["http2_protocol_options"] = json!({}),
         |it| it.at(CLUSTER)["protocol_selection"] = json!("USE_DOWNSTREAM_PROTOCOL"),
         |it| *it.route(0, "route") = json!({ "cluster_header": "x-cluster" }),
@@ -53,6 +60,7 @@ fn a_transcoder_is_refused_if_a_guarded_request_may_reach_grpc() {
         |it| it.filters(0)[1]["typed_config"]["match_incoming_request_route"] = json!(false),
         |it| *it.route(0, "typed_per_filter_config.users") = transcoder()["typed_config"].clone(),
         |it| it.at(CLUSTER)["http_protocol_options"] = json!({ "enable_trailers": true }),
+        |it| it.at(CLUSTER)["httpProtocolOptions"] = json!({ "enableTrailers": true }),
         |it| it.filters(0).insert(3, filter("module", "golang.v3alpha.Config")),
         |it| it.filters(0).insert(3, filter("script", "lua.v3.Lua")),
         |it| it.filters(0).insert(3, filter("back", "grpc_http1_reverse_bridge.v3.FilterConfig")),
