@@ -198,7 +198,7 @@ fn a_callers_own_name_is_removed_if_the_login_may_leave_it_although_every_route_
     for (setter, is_removed) in [
         (authz("a", &json!({ "prefix": "X-U" })), true),
         (api_keys("a", "alice"), false),
-        (issuer("login"), false),
+        (issuer("login"), true),
     ] {
         let old = with_open_route(setter, &json!({ "path": "/health" }));
         let mut new = fitted(&old, &with_rules(BY_HEADER));

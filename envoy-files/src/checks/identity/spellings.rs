@@ -64,9 +64,16 @@ pub(crate) fn should_remove<'a>(
     let may_keep_it = configs.any(|config| {
         opaque::authz_only_sets(&config, header) || config.is_true("failure_mode_allow")
     });
+    // In Envoy 1.36, so does `jwt_authn` for a spelling of the path that none of its rules matches.
+    let is_from_token = filters.iter().any(|filter| {
+        filter.kind == "JwtAuthentication"
+            && is_written_by_filter(std::slice::from_ref(filter), header)
+    });
     is_written_by_filter(filters, header)
         && !is_removed_early(manager, header)
-        && (may_keep_it || !open_routes(gateway, manager, filters, rule, header).is_empty())
+        && (may_keep_it
+            || is_from_token
+            || !open_routes(gateway, manager, filters, rule, header).is_empty())
 }
 
 /// The routes that only other spellings of the rule's paths take, and on which no filter sets or
