@@ -45,7 +45,7 @@ impl Dump {
             match HEXLOWER.decode(digits.as_bytes()) {
                 Ok(bytes) => {
                     part[..part.len() - digits.len()].to_owned()
-                        + &HEXLOWER.encode(&shift.binary(bytes))
+                        + &HEXLOWER.encode(&shift.binary(&bytes))
                 }
                 Err(_) => String::from_utf8(shift.decimal(part.as_bytes())).unwrap(),
             }
@@ -98,25 +98,24 @@ impl Shift {
     }
 
     /// Times have eight bytes: varints in records, and big-endian in the names of statistics and the log.
-    fn binary(self, mut bytes: Vec<u8>) -> Vec<u8> {
+    /// Only the bytes of the dump are searched: on some days, a part of a moved time looks like a time.
+    fn binary(self, bytes: &[u8]) -> Vec<u8> {
         let varint = |it: u64| {
             std::array::from_fn(|at| (it >> (7 * at)) as u8 & 0x7f | u8::from(at < 7) << 7)
         };
-        for at in 0..bytes.len().saturating_sub(7) {
-            let eight: &mut [u8; 8] = bytes[at..].first_chunk_mut().unwrap();
+        let mut moved = self.decimal(bytes);
+        for (at, &eight) in bytes.array_windows::<8>().enumerate() {
             let (small, big) = (
                 eight.iter().rfold(0, |sum, it| sum << 7 | u64::from(it & 0x7f)),
-                u64::from_be_bytes(*eight),
+                u64::from_be_bytes(eight),
             );
             let name =
                 self.time(big, 1).or(self.time(!big, US).map(|it| !it)).map(u64::to_be_bytes);
-            *eight = self
-                .time(small, US)
-                .filter(|_| varint(small) == *eight)
-                .map(varint)
-                .or(name)
-                .unwrap_or(*eight);
+            let in_record = self.time(small, US).filter(|_| varint(small) == eight).map(varint);
+            if let Some(time) = in_record.or(name) {
+                moved[at..at + 8].copy_from_slice(&time);
+            }
         }
-        self.decimal(&bytes)
+        moved
     }
 }

@@ -12,7 +12,7 @@ mod shop;
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use hyper::Method;
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_tests::client::{Request, Response};
@@ -24,6 +24,9 @@ use dumps::Dump;
 
 const SERVE: &str =
     "exec latchkey serve --listen 127.0.0.1:0 --metrics-listen off --admin-listen off --store";
+
+/// The last of these servers has almost two seconds to migrate thirteen keys.
+const KILLS_MAX: u64 = 300;
 
 /// Each key, what its body told the service to do, its state, and the status and text for its retry.
 /// With status 0, the retry runs.
@@ -112,7 +115,7 @@ async fn has_its_keys(site: &Site<'_>, about: &Value) -> anyhow::Result<()> {
 
 /// Kills servers later and later after they have begun to migrate, until one has nothing left to do.
 fn interrupt(site: &Site<'_>, url: &str) -> anyhow::Result<()> {
-    for round in 0.. {
+    for round in 0..KILLS_MAX {
         let mut serve = site.shell(&format!("{SERVE} {url}"))?;
         let mut server = serve.env("LATCHKEY_SECRET", SECRET).stderr(Stdio::piped()).spawn()?;
         let log = std::io::BufReader::new(server.stderr.as_mut().context("no log")?);
@@ -128,10 +131,10 @@ fn interrupt(site: &Site<'_>, url: &str) -> anyhow::Result<()> {
                 round > 0 && first.as_ref().is_some_and(|it| it.contains("store opened")),
                 "{first:?}"
             );
-            break;
+            return Ok(());
         }
     }
-    Ok(())
+    bail!("{KILLS_MAX} servers have begun to migrate {url}, and none has finished")
 }
 
 #[tokio::test(flavor = "multi_thread")]
