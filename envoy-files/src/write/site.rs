@@ -246,7 +246,7 @@ impl Inbound {
     /// The settings for manifests that are printed without a dump.
     pub(super) fn assumed() -> Self {
         let options = [
-            ("common_http_protocol_options", "{ idle_timeout: 4s }"),
+            ("common_http_protocol_options", "{ idle_timeout: 1s }"),
             ("explicit_http_config", "{ http_protocol_options: {} }"),
         ];
         let options = options.map(|(name, value)| (name.to_owned(), value.to_owned())).into();

@@ -67,6 +67,16 @@ fn only_the_second_stage_has_the_filter_and_no_stage_has_authentication() {
 }
 
 #[test]
+fn a_sidecar_closes_idle_connections_of_direct_calls_after_a_second() {
+    let config = r#"{ "rules": [ { "paths": ["/orders"], "client": { "jwt_claim": "sub" }, "execute": { "direct": true } } ] }"#;
+    let printed = with(config, &values(Platform::IstioSidecar)).stdout;
+    assert!(
+        printed.contains("idleTimeout: 1s") && printed.contains("{ idle_timeout: 1s }"),
+        "{printed}"
+    );
+}
+
+#[test]
 fn a_header_names_clients_only_if_the_user_says_what_sets_it() {
     let config = r#"{ "rules": [ { "paths": ["/orders"], "client": { "header": "x-tenant" } } ] }"#;
     for (platform, name) in PLATFORMS {
