@@ -110,6 +110,12 @@ static_resources:
               - header: { key: x-should-retry, value: "true" }
               - header: { key: stripe-should-retry, value: "true" }
               - header: { key: cache-control, value: no-store }
+          # Only authentication may set the client's name. Envoy removes a caller's own before any filter runs.
+          early_header_mutation_extensions:
+          - name: latchkey_remove_x-client-id
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation
+              mutations: [ { remove: x-client-id } ]
           http_filters:
           # Authentication must come before Latchkey, because keys belong to a client, and clients
           # without access must not get replays. CHANGE: use any filter that sets a stable client

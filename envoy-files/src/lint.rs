@@ -473,11 +473,11 @@ lints! {
             fingerprint](identify.md#your-service-checks-logins).";
     ClientForgeable = ("client-forgeable", Error):
         "Keys belong to a client. A client that can choose its name can get another's responses."
-        => "Let a filter before Latchkey overwrite the header, for example jwt_authn with \
-            `claim_to_headers`. Or use `client.jwt_claim`. If a route turns that filter off, also \
-            remove the header before the filter. If a proxy in front of Envoy overwrites the \
-            header, name that proxy with `--client-header-set-by`. Replace any API key that comes \
-            from this manual.";
+        => "Run `latchkey envoy-config --into` again, so that Envoy removes a caller's own header. \
+            A filter before Latchkey must then set it, for example jwt_authn with \
+            `claim_to_headers`. Or use `client.jwt_claim`. If a proxy in front of Envoy overwrites \
+            the header, name that proxy with `--client-header-set-by`. Replace any API key that \
+            comes from this manual.";
     ClientsCollide = ("clients-collide", Error):
         "Different clients can have the same name, such as the users of two issuers of tokens, or \
          all users behind one gateway. One of them then gets the responses of the other."
@@ -488,7 +488,8 @@ lints! {
     ClientsMayCollide = ("clients-may-collide", Note):
         "Two clients with the same name may get each other's responses, or 503. A new realm or \
          namespace does not separate them while the rule also has its previous one. And if two \
-         lists of API keys differ for one name, that name may be two clients."
+         lists of API keys differ for one name, that name may be two clients. The same holds \
+         for two scripts that give clients their names."
         => "Remove `previous` or `previous_namespace` once [the old keys have \
             expired](changes.md). In lists of API keys, give each client a name of its own. A new \
             name hides the client's stored keys, so wait until it retries nothing.";
@@ -502,10 +503,18 @@ lints! {
          there, can use it."
         => "Use your own keys. `latchkey envoy-config` takes them from `LATCHKEY_API_KEYS`.";
     ClientUnproven = ("client-unproven", Note):
-        "Keys belong to a client. This check cannot see whether a filter before Latchkey, or a \
-         proxy in front of Envoy, overwrites this header."
-        => "Make sure that your filter or proxy overwrites the header on every guarded request, \
-            also if the client sends it. Nobody may reach Envoy without passing that proxy.";
+        "Keys belong to a client. This check cannot see whether the proxy that you have named \
+         overwrites this header."
+        => "Make sure that your proxy overwrites the header on every guarded request, also if the \
+            client sends it. Nobody may reach Envoy without passing that proxy.";
+    RoutingHeaderIgnored = ("routing-header-ignored", Warning):
+        "A header chooses the service, and is no part of the fingerprint. If a client sends two \
+         services the same key and body, the second request never runs, and gets the first one's \
+         response."
+        => "Add the header to the rule's `fingerprint.headers`, and [keep the old \
+            fingerprint](changes.md) if the rule has stored keys. Ignore this finding if the \
+            services share their data, as with a canary: a retry must then get its replay from \
+            either.";
     JwtPayloadMissing = ("jwt-payload-missing", Error):
         "The filter reads the claim from the payload that jwt_authn stores as metadata. Without \
          it, no client has a name."
@@ -808,5 +817,5 @@ lints! {
     NotJudged = ("not-judged", Note):
         "This part is not in the document, or the check does not support it. Check it yourself."
         => "Check the running Envoy, which has the whole configuration: `latchkey check --envoy \
-         http://127.0.0.1:9901`.";
+         http://127.0.0.1:9901`. No check can see what a script or another service does.";
 }

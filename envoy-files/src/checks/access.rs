@@ -3,7 +3,7 @@
 //!
 //! `case.guard` is the Latchkey filter, and `before()` lists the HTTP filters that run before it.
 
-use latchkey_core::config::{ClientName, PathMatch, Rule};
+use latchkey_core::config::{ClientName, MissingClient, PathMatch, Rule};
 
 use super::identity::{KNOWN, Proof, Uncovered, has_payload, jwt_required, uncovered};
 use super::order::is_authentication;
@@ -47,7 +47,18 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 /// Reports if callers can use the rule without authentication. `filters` is the field path of the
 /// connection manager's `http_filters`.
 fn check_rule(case: &Case<'_>, rule: &Rule, filters: &str, found: &mut Findings) {
-    let Some(path) = unauthenticated_path(case, rule, filters) else { return };
+    let authenticators = authenticators(case, rule);
+    let Some(path) = unauthenticated_path(case, rule, &authenticators, filters) else {
+        if !authenticators.iter().any(|filter| is_authentication(filter)) {
+            let what = format!(
+                "it is unknown whether a filter authenticates the callers of the rule `{}`",
+                rule.name
+            );
+            let instead = "no change if one of these filters refuses strangers";
+            found.add(Lint::NotJudged, case.place(filters), what, instead);
+        }
+        return;
+    };
 
     // If no filter authenticates, but a `jwt_authn` exists whose rules leave these requests out,
     // point at that filter.
@@ -59,7 +70,12 @@ fn check_rule(case: &Case<'_>, rule: &Rule, filters: &str, found: &mut Findings)
         return;
     }
 
-    let what = format!("nothing authenticates the callers of the rule `{}`", rule.name);
+    let has_tokens = case.guard.before().iter().any(|filter| filter.kind == "JwtAuthentication");
+    let what = if has_tokens {
+        format!("jwt_authn may let callers of the rule `{}` in without a token", rule.name)
+    } else {
+        format!("nothing authenticates the callers of the rule `{}`", rule.name)
+    };
     let instead = format!("{INSTEAD}. {OWN_LOGINS}");
     found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
 }
@@ -74,25 +90,52 @@ fn is_judged_elsewhere(case: &Case<'_>, rule: &Rule) -> bool {
         })
 }
 
-/// The field path to blame if unauthenticated callers can use the rule: `filters` if no filter
-/// authenticates, or else a route that turns authentication off. `None` if they cannot.
-fn unauthenticated_path(case: &Case<'_>, rule: &Rule, filters: &str) -> Option<String> {
-    let asks_for_token = |filter: &Filter<'_>| {
-        filter.config().is_none_or(|config| jwt_required(&config, rule) != Proof::None)
-    };
-    let authenticators: Vec<_> = case
-        .guard
-        .before()
-        .iter()
-        .filter(|filter| may_authenticate(filter))
-        .filter(|filter| filter.kind != "JwtAuthentication" || asks_for_token(filter))
-        .collect();
+/// The filters that may authenticate the rule's callers on one of its routes.
+fn authenticators<'a>(case: &Case<'a>, rule: &Rule) -> Vec<&'a Filter<'a>> {
+    let routes = case.routes(rule);
+    let mut all: Vec<_> =
+        case.guard.before().iter().filter(|filter| may_authenticate(filter)).collect();
+    all.retain(|filter| {
+        if routes.is_empty() {
+            return asks_for_login(filter, None, rule);
+        }
+        routes.iter().any(|route| asks_for_login(filter, Some(route), rule))
+    });
+    all
+}
+
+/// False for a `jwt_authn` that lets the rule's callers in without a token. An optional token is
+/// enough if the rule itself refuses a request without the claim.
+fn asks_for_login(filter: &Filter<'_>, route: Option<&Route<'_>>, rule: &Rule) -> bool {
+    if filter.kind != "JwtAuthentication" {
+        return true;
+    }
+
+    let needs_claim = matches!(rule.client.name, ClientName::JwtClaim { .. })
+        && rule.client.missing == MissingClient::Reject;
+    match jwt_required(filter, route, rule) {
+        Proof::None => false,
+        Proof::Unknown => needs_claim,
+        Proof::Proven => true,
+    }
+}
+
+/// The field path to blame if unauthenticated callers can use the rule: `filters` if there are no
+/// `authenticators`, or else a route that turns them off. `None` if they cannot.
+fn unauthenticated_path(
+    case: &Case<'_>,
+    rule: &Rule,
+    authenticators: &[&Filter<'_>],
+    filters: &str,
+) -> Option<String> {
     if authenticators.is_empty() {
         return Some(filters.to_owned());
     }
 
     let is_open = |route: &Route<'_>| {
-        route.forwards() && !authenticators.iter().any(|filter| route.runs(filter))
+        let protects =
+            |filter: &&Filter<'_>| route.runs(filter) && asks_for_login(filter, Some(route), rule);
+        route.forwards() && !authenticators.iter().any(protects)
     };
     case.routes(rule).into_iter().find(is_open).map(|route| route.node.path().to_owned())
 }

@@ -4,17 +4,33 @@
 use super::{Case, Findings, Lint};
 use crate::node::Node;
 
+/// The fields of a validation context that say which certificates it trusts.
+const ANCHORS: [&str; 5] = [
+    "trusted_ca",
+    "ca_certificate_provider_instance",
+    "system_root_certs",
+    "verify_certificate_spki",
+    "verify_certificate_hash",
+];
+const ANCHORS_ELSEWHERE: [&str; 2] = ["custom_validator_config", "sds_config"];
+
 /// What a listener asks of client certificates.
 struct ClientCertificates {
     are_required: bool,
     are_verified: bool,
+    /// Whether only settings outside the document verify them: a secret, or a custom validator.
+    are_verified_elsewhere: bool,
 }
 
 impl ClientCertificates {
     fn of(case: &Case<'_>) -> Self {
         let socket = case.guard.manager.chain.at("transport_socket");
         let Some(config) = socket.and_then(|socket| socket.typed_config()) else {
-            return Self { are_required: false, are_verified: false };
+            return Self {
+                are_required: false,
+                are_verified: false,
+                are_verified_elsewhere: false,
+            };
         };
         // QUIC wraps the same settings.
         let tls = config.get("downstream_tls_context").unwrap_or(config);
@@ -26,10 +42,17 @@ impl ClientCertificates {
             "combined_validation_context.validation_context_sds_secret_config",
             "validation_context_sds_secret_config",
         ];
-        let are_verified = tls.get("common_tls_context").is_some_and(|common| {
-            contexts.iter().filter_map(|field| common.at(field)).any(|context| verifies(&context))
-        });
-        Self { are_required, are_verified }
+        let common = tls.get("common_tls_context");
+        let contexts: Vec<_> =
+            contexts.iter().filter_map(|field| common.as_ref()?.at(field)).collect();
+        let has = |fields: &[&str]| {
+            contexts.iter().any(|context| fields.iter().any(|field| context.get(field).is_some()))
+        };
+
+        // Envoy merges the parts of a combined context, so one part can turn verification off.
+        let are_verified =
+            (has(&ANCHORS) || has(&ANCHORS_ELSEWHERE)) && !contexts.iter().any(accepts_untrusted);
+        Self { are_required, are_verified, are_verified_elsewhere: !has(&ANCHORS) }
     }
 }
 
@@ -41,30 +64,27 @@ pub(super) fn authenticates(case: &Case<'_>) -> bool {
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let certificates = ClientCertificates::of(case);
+    let place = case.place(&case.guard.manager.chain.path_of("transport_socket"));
     let what = match (certificates.are_required, certificates.are_verified) {
+        // The secrets of Istio and Envoy Gateway always have an authority.
+        (true, true)
+            if certificates.are_verified_elsewhere && case.gateway.control_plane().is_none() =>
+        {
+            let what = "it is unknown which client certificates this listener trusts";
+            let instead =
+                "no change if its secret or validator trusts only your clients' authority";
+            return found.add(Lint::NotJudged, place, what, instead);
+        }
         (true, true) => return,
         (true, false) => "client certificates are not verified",
         (false, true) => "client certificates are not required",
         (false, false) => "client certificates are neither required nor verified",
     };
 
-    let place = case.place(&case.guard.manager.chain.path_of("transport_socket"));
-
     let instead = "require_client_certificate: true, and a validation_context with trusted_ca";
     found.add(Lint::ClientCertificateOptional, place, what, instead);
 }
 
-/// Whether a validation context rejects untrusted certificates. One from SDS counts as valid.
-fn verifies(context: &Node<'_>) -> bool {
-    let anchors = [
-        "trusted_ca",
-        "ca_certificate_provider_instance",
-        "system_root_certs",
-        "custom_validator_config",
-        "verify_certificate_spki",
-        "verify_certificate_hash",
-        "sds_config",
-    ];
-    context.text("trust_chain_verification") != Some("ACCEPT_UNTRUSTED")
-        && anchors.iter().any(|field| context.get(field).is_some())
+fn accepts_untrusted(context: &Node<'_>) -> bool {
+    matches!(context.variant("trust_chain_verification").as_deref(), Some("ACCEPT_UNTRUSTED" | "1"))
 }

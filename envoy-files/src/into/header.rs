@@ -1,29 +1,30 @@
 //! `envoy-config --into`: prevents spoofing of the header that identifies clients. Envoy removes
 //! the incoming header, or the file declares a proxy that overwrites it.
 
-use serde_json::{Map, json};
+use std::collections::BTreeSet;
+
+use serde_json::Map;
 
 use super::plan::{Plan, Target};
 use super::request::IntoRequest;
-use crate::checks::{EARLY, SET_BY, is_written_by_filter, should_remove};
+use crate::checks::{
+    EARLY, SET_BY, declared_proxy, headers_to_remove, is_removed_early, removal_of, removed_by_us,
+};
 use crate::edit::Change;
 use crate::lint::Lint;
-use crate::read::HEADER_REMOVAL;
 use crate::write::client_headers;
 
-const KIND: &str = "type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation";
-
 pub(super) fn plan(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
-    remove_early(target, plan);
-    declare_proxy(target, request.client_header_set_by.as_deref(), plan);
+    let proxy = request.client_header_set_by.as_deref();
+    remove_early(target, proxy, plan);
+    declare_proxy(target, proxy, plan);
 }
 
 /// Notes in the file which headers a `proxy` overwrites, so that `check` and later runs know it
 /// too. The trust in a header ends with the last rule that reads it.
 fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let chain = &target.manager.chain;
-    let mut headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();
-    headers.retain(|header| !is_written_by_filter(&target.manager.filters, header));
+    let headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();
 
     let entries = chain.entries(SET_BY).into_iter();
     let earlier: Map<_, _> =
@@ -67,27 +68,46 @@ fn refuse_several_chains(target: &Target<'_>, header: &str, plan: &mut Plan) {
     plan.refusals.add(Lint::ClientForgeable, place, what, instead);
 }
 
-/// Plans an early header mutation for each header that names clients and that a caller could forge.
-/// Envoy applies it before any filter runs, so no route can turn the removal off.
-fn remove_early(target: &Target<'_>, plan: &mut Plan) {
-    let gateway = target.gateway;
+/// Makes Envoy remove each header that names clients, and lets those in for which a proxy is named:
+/// in the file, or as the new `proxy`.
+fn remove_early(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let manager = target.manager;
-    let mut headers: Vec<&str> = Vec::new();
-    for rule in &target.config.rules {
-        let is_exposed =
-            |header: &&str| should_remove(gateway, manager, &manager.filters, rule, header);
-        headers.extend(client_headers(rule).filter(is_exposed));
-    }
-    headers.sort_unstable();
-    headers.dedup();
+    let rules = &target.config.rules;
+    let has_proxy = |header: &str| {
+        rules.iter().flat_map(client_headers).any(|name| name == header)
+            && (proxy.is_some() || declared_proxy(manager, header).is_some())
+    };
+    let list = manager.node.path_of(EARLY);
+    let extensions = manager.node.items(EARLY);
 
-    for header in headers {
-        let removal = json!({
-            "name": format!("{HEADER_REMOVAL}{header}"),
-            "typed_config": { "@type": KIND, "mutations": [{ "remove": header }] },
-        });
+    let mut missing: BTreeSet<&str> =
+        rules.iter().flat_map(|rule| headers_to_remove(&manager.filters, rule)).collect();
+    missing.retain(|header| !has_proxy(header) && !is_removed_early(manager, header));
+    for header in &missing {
+        // The removal comes first, because an extension of the user may set the header.
+        let change = if extensions.is_empty() {
+            Change::append(&list, removal_of(header))
+        } else {
+            Change::insert(&list, 0, removal_of(header))
+        };
         let comment = "Latchkey added this. Only your authentication may set the client's name.";
-        plan.change(Change::append(manager.node.path_of(EARLY), removal).with_comment(comment));
+        plan.change(change.with_comment(comment));
         plan.explain(format!("Envoy now removes any `{header}` that callers send."));
+    }
+
+    let mut obsolete = Vec::new();
+    for extension in &extensions {
+        if let Some(header) = removed_by_us(extension).filter(|header| has_proxy(header)) {
+            obsolete.push(extension.path());
+            plan.explain(format!(
+                "Envoy no longer removes `{header}`, because your proxy sets it."
+            ));
+        }
+    }
+    if !obsolete.is_empty() && obsolete.len() == extensions.len() && missing.is_empty() {
+        obsolete = vec![&list];
+    }
+    for path in obsolete {
+        plan.change(Change::remove(path));
     }
 }

@@ -13,7 +13,7 @@ use crate::checks::{DECLARE, SAME_CLIENTS};
 use crate::edit::Change;
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::jwt;
+use crate::read::jwt::{self, issuer};
 
 const FIELD: &str = "payload_in_metadata";
 
@@ -124,12 +124,4 @@ fn refuse_shared_header(
     let instead =
         format!("a rule with its own paths and `client.realm` for each issuer. {DECLARE}");
     plan.refuse(Lint::ClientsCollide, target.place(node.path()), &what, &instead);
-}
-
-/// Who signs a provider's tokens: the issuer, or else the keys.
-fn issuer<'a>(provider: &Node<'a>) -> Option<&'a Value> {
-    ["issuer", "remote_jwks", "local_jwks"]
-        .iter()
-        .find_map(|field| provider.get(field))
-        .map(|node| node.value())
 }

@@ -6,7 +6,9 @@
 //! is the routes that its requests can take. `target.guard` is the Latchkey filter that the manager
 //! already has. `plan.gains` lists what the edits improve, for `latchkey check`.
 
-use latchkey_core::config::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
+use latchkey_core::config::{
+    EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, UnkeyedRetries,
+};
 use serde_json::{Value, json};
 
 use super::inner::{self, Listener};
@@ -20,7 +22,7 @@ use crate::checks::Retries;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
 use crate::lint::RESTART;
-use crate::read::Route;
+use crate::read::{Guard, Route};
 use crate::rules::{execute_cluster, fit_waits_to_timeouts, is_direct};
 
 /// The value of a route's `timeout` that turns it off.
@@ -97,7 +99,6 @@ pub(super) fn plan(
     filter::place(target, &rules, request, is_attached, &carriers, plan)?;
 
     if let Some(listener) = listener {
-        warn_of_later_routes(target, plan);
         add_listener(target, listener, plan);
     }
     Ok(())
@@ -113,6 +114,14 @@ fn plan_execute(
     execute: &mut Value,
     plan: &mut Plan,
 ) {
+    if rule.execute != Execute::Attached && target.needs_client_connection(rule) {
+        plan.explain(format!(
+            "The rule `{}` is attached, because a later route may set a header from the client's \
+             certificate.",
+            rule.name
+        ));
+    }
+
     // The rule has been direct so far, and Envoy's logs or counters miss direct calls.
     if is_direct(rule) && inner::is_monitored(target, reach) {
         if *mode != Mode::Direct {
@@ -155,18 +164,6 @@ fn explain_unknown_filters(target: &Target<'_>, plan: &mut Plan) {
     }
 }
 
-/// Shared routes can change after this run, and then ask for what the internal listener lacks.
-fn warn_of_later_routes(target: &Target<'_>, plan: &mut Plan) {
-    if target.rds().is_some() && target.manager.chain.get("transport_socket").is_some() {
-        plan.warnings.insert(
-            "warning: guarded requests take your routes without their TLS connection. If a later \
-             route sets a header from it, as from a certificate, clients can forge that header. \
-             Run `latchkey check` on each new version of your routes."
-                .to_owned(),
-        );
-    }
-}
-
 /// Adds a generated listener to the plan, unless another manager already shares it.
 fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
     let Listener { name, value, cluster, changes, obstacles, .. } = listener;
@@ -183,21 +180,25 @@ fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
     }
 }
 
-/// The rules after `changes`, with the settings that the user has left open: Envoy's retries for
-/// requests without a key, and how long a duplicate waits. Explains the result in `plan`.
+/// The rules after `changes`, with how long a duplicate waits if the user has left that open.
+/// Explains the result in `plan`.
 fn final_rules(
     target: &Target<'_>,
     mut changes: Vec<Change>,
     plan: &mut Plan,
 ) -> Result<Document, InputError> {
     let written = target.rules.json();
+    let old_rules = target.guard.and_then(Guard::config).map(|old| old.rules).unwrap_or_default();
     for (index, rule) in target.config.rules.iter().enumerate() {
         let routes = Reach::of(target, rule).routes;
         let known = (!target.lacks_routes()).then_some(routes.as_slice());
         let retries = Retries::at_stake(target.gateway, known, rule, &written["rules"][index]);
-        if let Retries::Unsent = retries {
+        // Safe retries that Envoy's file keeps stay, unless the new rules say otherwise.
+        let was_kept = old_rules
+            .iter()
+            .any(|old| old.name == rule.name && old.unkeyed_retries == UnkeyedRetries::Keep);
+        if was_kept && matches!(retries, Retries::Unsent) {
             changes.push(Change::set(format!("rules[{index}].unkeyed_retries"), "keep"));
-            plan.gains.insert("safe retries for requests without a key");
         } else if let Some(choice) = retries.choice_for(rule) {
             plan.explain(choice);
         }
@@ -297,7 +298,8 @@ fn choose_all(
 }
 
 fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoRequest) -> Mode {
-    if request.attached || rule.execute == Execute::Attached {
+    if request.attached || rule.execute == Execute::Attached || target.needs_client_connection(rule)
+    {
         return Mode::Attached;
     }
     // Envoy cuts a direct call when CDS replaces its cluster. A change of mode needs a restart, so
@@ -307,10 +309,7 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
         clusters.any(|name| target.gateway.can_replace(name)) && !target.was_direct(rule);
     // A later route may need the listener, whose cluster would then need a restart.
     let can_change = target.rds().is_some() || target.discovered_in().is_some();
-    let cannot_share = target.lacks_routes() && target.manager.asks_for_certificates();
-    let stays_direct = direct::is_chosen(target, rule, request)
-        || target.reloads_direct(rule)
-        || (cannot_share && target.was_direct(rule));
+    let stays_direct = direct::is_chosen(target, rule, request) || target.reloads_direct(rule);
     let prefers_listener = (can_change || inner::is_monitored(target, reach)) && !stays_direct;
 
     if direct::needs_listener(target, reach) || may_be_cut || prefers_listener {

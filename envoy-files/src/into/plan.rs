@@ -95,6 +95,15 @@ impl Target<'_> {
         self.discovered_in().is_some() && self.was_direct(rule)
     }
 
+    /// Whether the rule has to be attached because of client certificates. A user who knows the
+    /// routes can still write `"mode": "detached"`.
+    pub(super) fn needs_client_connection(&self, rule: &Rule) -> bool {
+        let index = self.config.rules.iter().position(|other| other.name == rule.name);
+        self.manager.may_get_certificate_routes()
+            && self.rules.json()["rules"][index.unwrap_or_default()]["execute"]["mode"]
+                != "detached"
+    }
+
     /// The path of the list that has the listener, if that is in a file for discovery (LDS).
     pub(super) fn discovered_in(&self) -> Option<&str> {
         let (list, _index) = self.manager.listener.path().rsplit_once('[')?;

@@ -22,16 +22,16 @@ pub(crate) fn providers<'a>(
         return Vec::new();
     }
 
-    let by_name = |holder: &Node<'a>| {
-        let name = holder.text("requirement_name")?;
-        let mut named = config.entries("requirement_map").into_iter();
-        named.find(|(key, _)| *key == name).map(|(_, requirement)| requirement)
-    };
+    let by_name = |holder: &Node<'a>| named_requirement(&config, holder);
     // A requirement names providers. It can come from the filter state, from a route, or from the
     // filter's own `rules`.
     let mut requirements: Vec<Node<'a>> = config.get("filter_state_rules").into_iter().collect();
-    let of_routes = routes.iter().filter_map(|route| route.per_filter(filter.name()));
+    let of_routes = routes.iter().filter_map(|route| route.settings_for(filter));
     requirements.extend(of_routes.filter_map(|per_route| by_name(&per_route)));
+    // Routes that are not in the document can name any requirement.
+    if routes.is_empty() {
+        requirements.extend(config.entries("requirement_map").into_iter().map(|(_, named)| named));
+    }
 
     // `None` stands for any path.
     let paths = &rule.matches.paths;
@@ -55,6 +55,19 @@ pub(crate) fn providers<'a>(
         requirements.iter().any(|requirement| accepts(requirement.value(), name))
     });
     all
+}
+
+/// The requirement in the filter's `config` that `holder`, a route's settings or a rule, names.
+pub(crate) fn named_requirement<'a>(config: &Node<'a>, holder: &Node<'_>) -> Option<Node<'a>> {
+    let name = holder.text("requirement_name")?;
+    let mut named = config.entries("requirement_map").into_iter();
+    named.find(|(key, _)| *key == name).map(|(_, requirement)| requirement)
+}
+
+/// Who signs a provider's tokens: the issuer, or else the keys.
+pub(crate) fn issuer<'a>(provider: &Node<'a>) -> Option<&'a Value> {
+    let fields = ["issuer", "remote_jwks.http_uri.uri", "local_jwks"];
+    fields.iter().find_map(|field| provider.at(field)).map(|node| node.value())
 }
 
 /// Whether a requirement, or one within it, can verify a token of this provider.

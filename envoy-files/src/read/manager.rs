@@ -68,6 +68,16 @@ impl<'a> Manager<'a> {
         text.contains("validation_context") || text.contains("alidationContext")
     }
 
+    /// Whether a later route can set a header from a client's certificate, while the listener stays
+    /// as it is. Only attached mode applies such a route. In any other, the client's own value of
+    /// that header would reach the service.
+    pub(crate) fn may_get_certificate_routes(&self) -> bool {
+        let has_dynamic_routes = ["rds", "scoped_routes", "route_config.vhds"]
+            .iter()
+            .any(|field| self.node.at(field).is_some());
+        has_dynamic_routes && self.asks_for_certificates()
+    }
+
     /// Whether the later filters and the routes see another path than this `filter` does.
     pub(crate) fn changes_path(&self, filter: &Filter<'_>) -> bool {
         let keeps_route = |config: Node<'_>| config.is_true("match_incoming_request_route");

@@ -142,6 +142,11 @@ impl<'a> Route<'a> {
             .map(|(_, config)| config)
     }
 
+    /// [`Self::per_filter`], without the wrapper `FilterConfig`.
+    pub(crate) fn settings_for(&self, filter: &Filter<'_>) -> Option<Node<'a>> {
+        self.per_filter(filter.name()).map(|own| own.get("config").unwrap_or(own))
+    }
+
     /// Whether the filter runs for this route's requests.
     pub(crate) fn runs(&self, filter: &Filter<'_>) -> bool {
         let own = self.per_filter(filter.name());

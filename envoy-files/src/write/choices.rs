@@ -1,6 +1,5 @@
 //! `latchkey envoy-config`: fills in the settings that the user's rules omit and that depend on
-//! Envoy: how the filter calls the upstream, the timeouts, the retries without a key, and where the
-//! JWT payload is.
+//! Envoy: how the filter calls the upstream, the timeouts, and where the JWT payload is.
 //!
 //! The filter sends a guarded request upstream either straight to the route's cluster (*direct*),
 //! or through an *internal listener* of Envoy, which applies the route's settings.
@@ -19,8 +18,8 @@ pub(super) struct Choice {
     pub(super) timeout_ms: Option<u64>,
     /// Where Envoy keeps the payload of a verified token.
     pub(super) jwt_payload: Option<String>,
-    /// Whether requests without a key have safe retries to keep.
-    pub(super) keeps_retries: bool,
+    /// Whether its routes may need the client's own connection.
+    pub(super) is_attached: bool,
 }
 
 /// The filter's configuration in `text`, with a choice for each rule. What the user wrote stays.
@@ -31,22 +30,25 @@ pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> S
     let written_rules = written.get_mut("rules").and_then(Value::as_array_mut);
     let rules = written_rules.into_iter().flatten().zip(&config.rules);
     for ((written_rule, rule), choice) in rules.zip(choices) {
+        let is_attached = choice.is_attached && written_rule.pointer("/execute/mode").is_none();
         // `has_default_execute`: the user has not said how the filter calls the upstream.
-        if rule.has_default_execute && choice.is_direct {
+        if is_attached {
+            written_rule["execute"] = json!({ "mode": "attached" });
+        } else if rule.has_default_execute && choice.is_direct {
             written_rule["execute"]["direct"] = json!(true);
         } else if rule.has_default_execute {
             written_rule["execute"]["cluster"] = json!(EXECUTE_CLUSTER);
         }
 
-        if choice.timeout_ms.is_some() && written_rule.pointer("/execute/timeout_ms").is_none() {
+        if !is_attached
+            && choice.timeout_ms.is_some()
+            && written_rule.pointer("/execute/timeout_ms").is_none()
+        {
             written_rule["execute"]["timeout_ms"] = json!(choice.timeout_ms);
         }
         // How long a duplicate waits for the first request has to fit the rule's timeout.
         if let Some(wait_ms) = new_wait_ms(rule, written_rule) {
             written_rule["on_conflict"]["wait"]["timeout_ms"] = json!(wait_ms);
-        }
-        if choice.keeps_retries {
-            written_rule["unkeyed_retries"] = json!("keep");
         }
         if choice.jwt_payload.is_some() && written_rule.pointer("/client/jwt_payload").is_none() {
             written_rule["client"]["jwt_payload"] = json!(choice.jwt_payload);

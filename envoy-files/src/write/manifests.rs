@@ -8,7 +8,7 @@
 //! filter sends a guarded request upstream itself (it *executes* it), either straight to the
 //! route's cluster (*direct*) or through an *internal listener* of Envoy that has the routes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::config::{ClientName, Config, Execute, ExecuteTo, Rule};
 use serde::Serialize;
@@ -84,6 +84,7 @@ struct TemplateValues<'a> {
     is_placeholder_image: bool,
     filter_config: &'a str,
     client_header_set_by: Option<&'a str>,
+    headers_set_by: BTreeMap<String, String>,
     secret_variables: Vec<SecretVariable>,
     /// The clusters for the internal listener, of the new rules and of the running filter.
     execute_clusters: BTreeSet<&'a str>,
@@ -137,7 +138,7 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Outpu
             target: values.target.as_ref(),
             rules: &rules,
             config: &config,
-            trusts_client_header: values.client_header_set_by.is_some(),
+            headers_set_by: &headers_set_by(values, &config),
             stage: values.stage,
             state_cluster: &istio_cluster(&values.state),
         })?,
@@ -173,6 +174,13 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Outpu
         notes.extend(image::check(&values.filter, values.dump.is_some())?);
     }
     Ok(Output::generated(text, &findings, &notes))
+}
+
+/// The proxy that the user has named, for each header that names clients.
+fn headers_set_by(values: &Manifests, config: &Config) -> BTreeMap<String, String> {
+    let Some(proxy) = &values.client_header_set_by else { return BTreeMap::new() };
+    let headers = config.rules.iter().flat_map(client_headers);
+    headers.map(|header| (header.to_owned(), proxy.clone())).collect()
 }
 
 /// The name of the cluster that Istio makes for the servers. The filter uses that cluster, because
@@ -211,6 +219,7 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
         is_placeholder_image: image::is_placeholder(filter),
         filter_config: rules.text.trim(),
         client_header_set_by: values.client_header_set_by.as_deref(),
+        headers_set_by: headers_set_by(values, &config),
         secret_variables: variables.map(|name| SecretVariable::new(name)).collect(),
         execute_clusters: own_clusters
             .chain(site.running.execute_clusters.iter().map(String::as_str))
@@ -306,8 +315,9 @@ fn refuse_client_headers(rules: &Document, config: &Config) -> Findings {
 
         let place = rules.places()(&format!("rules[{index}].client"));
         let what = format!("`{header}` names the clients, and nothing shows what sets that header");
-        let instead =
-            format!("--envoy with the running Envoy's dump, or {}", dump::NAME_THE_SETTER);
+        let instead = "--envoy with the running Envoy's dump, or --client-header-set-by with the name of \
+             what overwrites that header in every request. If nothing does, know clients by \
+             `jwt_claim` or `uri_san`";
         refusals.add(Lint::ClientForgeable, place, what, instead);
     }
     refusals

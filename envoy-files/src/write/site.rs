@@ -33,6 +33,8 @@ pub(super) struct Site {
     /// Whether Envoy has to start V8 before its workers, or else can crash in stage 2.
     pub(super) starts_v8: bool,
     pub(super) running: Running,
+    /// The headers that name clients, and that Envoy removes from each request.
+    pub(super) removed_headers: BTreeSet<String>,
     /// Only for Envoy Gateway.
     pub(super) policies: Policies,
     /// Only for Istio.
@@ -224,6 +226,7 @@ impl Site {
             // if a dump shows an old Envoy.
             starts_v8: !platform.is_istio(),
             running: Running::default(),
+            removed_headers: BTreeSet::new(),
             policies,
             mesh: Mesh {
                 filter_name: "latchkey",

@@ -48,6 +48,7 @@ const TEMPLATES: &[(&str, &str)] = templates![
     "parts/execute-cluster.yaml",
     "parts/execute-extension.yaml",
     "parts/execute-listener.yaml",
+    "parts/header-removal.yaml",
     "parts/heading.yaml",
     "parts/jwt-cluster.yaml",
     "parts/jwt-filter.yaml",

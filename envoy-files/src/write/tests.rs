@@ -156,6 +156,8 @@ fn adapts_envoy_to_the_filter() {
     per_connection_buffer_limit_bytes: 8388608
     request_timeout: 451s
     stream_idle_timeout: 451s
+    - name: latchkey_remove_x-tenant
+    mutations: [ { remove: x-tenant } ]
     forwarding: { header: x-tenant, hide_credentials: true }
     environment_variables: { host_env_keys: [ NEW, OLD, TOKEN ] }
     { "namespace": "prod",

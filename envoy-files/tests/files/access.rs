@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::bootstrap::{Bootstrap, certificates, filter};
+use crate::bootstrap::{Bootstrap, certificates, filter, jwt};
 
 const MISSING: &str = "authentication-missing";
 
@@ -36,7 +36,7 @@ fn certificates_and_filters_that_may_refuse_callers_count_as_authentication() {
     let first = |kind| fixed(|it| it.filters(0).insert(0, filter("first", kind)));
     assert_eq!(fixed(certificates), [""; 0]);
     assert_eq!(first("ext_authz.v3.ExtAuthz"), [""; 0]);
-    assert_eq!(first("lua.v3.Lua"), [""; 0]);
+    assert_eq!(first("lua.v3.Lua"), ["not-judged"]);
     assert_eq!(first("local_ratelimit.v3.LocalRateLimit"), [MISSING]);
     assert_eq!(first("jwt_authn.v3.JwtAuthentication"), [MISSING], "it asks for no token");
 }
@@ -69,4 +69,37 @@ fn only_the_routes_of_a_sender_may_be_open() {
         found.contains(&MISSING)
     };
     assert!(is_reported("/") && !is_reported("/payments"));
+}
+
+#[test]
+fn a_token_that_callers_can_leave_out_is_no_authentication() {
+    let (named, optional) = (json!({ "provider_name": "a" }), json!({ "allow_missing": {} }));
+    for (requirement, is_open) in [
+        (json!({}), true),
+        (json!({ "requires_any": { "requirements": [named, optional] } }), true),
+        (json!({ "requires_all": { "requirements": [named, optional] } }), false),
+        (optional, true),
+        (named, false),
+    ] {
+        let found = fixed(|it| it.filters(0).insert(0, jwt("/", &requirement)));
+        assert_eq!(found.contains(&MISSING), is_open, "{requirement}");
+    }
+}
+
+#[test]
+fn a_secret_proves_no_verification_of_certificates() {
+    for (verification, expected) in
+        [("VERIFY_TRUST_CHAIN", "not-judged"), ("ACCEPT_UNTRUSTED", "client-certificate-optional")]
+    {
+        let found = without_api_keys(json!({ "uri_san": true }), |it| {
+            certificates(it);
+            *it.chain(0, "transport_socket.typed_config.common_tls_context") = json!({
+                "combined_validation_context": {
+                    "default_validation_context": { "trust_chain_verification": verification },
+                    "validation_context_sds_secret_config": { "name": "ca", "sds_config": { "ads": {} } },
+                },
+            });
+        });
+        assert_eq!(found, [expected]);
+    }
 }

@@ -419,7 +419,18 @@ const CASES: &[Case] = &[
             config["namespace"] = json!("partners");
         });
     }),
-    ("client-unproven", |it| it.filters(0)[0] = filter("ask", "ext_authz.v3.ExtAuthz")),
+    ("client-forgeable", |it| {
+        it.filters(0)[0] = filter("ask", "ext_authz.v3.ExtAuthz");
+        *it.manager(0, "early_header_mutation_extensions") = json!([]);
+    }),
+    ("client-unproven", |it| {
+        *it.chain(0, "metadata.filter_metadata.latchkey.headers_set_by.x-client-id") = json!("nginx");
+        *it.manager(0, "early_header_mutation_extensions") = json!([]);
+    }),
+    ("routing-header-ignored", |it| {
+        it.execute_attached();
+        *it.route(0, "route") = json!({ "cluster_header": "x-brand", "timeout": "30s" });
+    }),
     ("jwt-payload-missing", |it| it.rule(|rule| rule["client"] = json!({ "jwt_claim": "sub" }))),
     ("jwt-payload-missing", |it| {
         it.filters(0)[0] = jwt("/", &json!({ "provider_name": "a" }));

@@ -3,7 +3,7 @@
 use latchkey_envoy_files::{Document, Finding, IntoError, IntoRequest};
 use serde_json::{Value, json};
 
-use crate::bootstrap::{Bootstrap, document, filter, ids};
+use crate::bootstrap::{Bootstrap, document, filter, ids, remove};
 use crate::into::{RULES, envoy, fitted, run, with_rules};
 
 const BY_HEADER: &str = r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "header": "x-user" }, "on_conflict": { "reject": {} } }] }"#;
@@ -193,19 +193,66 @@ fn another_spelling_cannot_bring_its_own_name_through_an_open_route() {
     }
 }
 
+const EARLY: &str = "early_header_mutation_extensions";
+
+fn on_request(body: &str) -> Value {
+    script(&format!("function envoy_on_request(h) {body} end"))
+}
+
+fn is_removed(file: &mut Bootstrap) -> bool {
+    file.clone().manager(0, EARLY)[0]["typed_config"]["mutations"]
+        == json!([{ "remove": "x-user" }])
+}
+
 #[test]
-fn a_callers_own_name_is_removed_if_the_login_may_leave_it_although_every_route_authenticates() {
-    for (setter, is_removed) in [
-        (authz("a", &json!({ "prefix": "X-U" })), true),
-        (api_keys("a", "alice"), false),
+fn a_callers_own_name_is_removed_whatever_sets_it_and_check_objects_unless_it_is_overwritten() {
+    let mut reader = authz("a", &json!({ "exact": "x-user" }));
+    reader["typed_config"]["allowed_headers"] = json!({ "patterns": [{ "prefix": "x-" }] });
+    let token = |field: &str, value: Value| {
+        let mut filter = issuer("login");
+        filter["typed_config"]["rules"][0][field] = value;
+        filter
+    };
+
+    for (setter, is_overwritten) in [
+        (api_keys("a", "alice"), true),
         (issuer("login"), true),
+        (token("match", json!({ "prefix": "/v1" })), false),
+        (token("requires", json!({ "allow_missing": {} })), false),
+        (authz("a", &json!({ "prefix": "X-U" })), false),
+        (reader, false),
+        (with_settings("ext_authz.v3.ExtAuthz", &json!({ "grpc_service": {} })), false),
+        (on_request("h:headers():replace('x-user', name)"), false),
+        (filter("auth", "ext_proc.v3.ExternalProcessor"), false),
+        (filter("auth", "wasm.v3.Wasm"), false),
+        (filter("auth", "own.v1.Login"), false),
     ] {
-        let old = with_open_route(setter, &json!({ "path": "/health" }));
-        let mut new = fitted(&old, &with_rules(BY_HEADER));
-        let early = &new.manager(0, "early_header_mutation_extensions")[0];
-        let removal = json!([{ "remove": "x-user" }]);
-        assert_eq!(early["typed_config"]["mutations"] == removal, is_removed, "{early}");
+        let mut new = fitted(&behind(setter.clone()), &with_rules(BY_HEADER));
+        assert!(is_removed(&mut new) && !new.ids().contains(&"client-unproven"), "{setter}");
+
+        remove(new.manager(0, ""), EARLY);
+        assert_eq!(new.ids().contains(&"client-forgeable"), !is_overwritten, "{setter}");
+        assert!(is_removed(&mut fitted(&new, &IntoRequest::default())), "{setter}");
     }
+}
+
+#[test]
+fn the_removal_comes_before_the_users_own_early_changes() {
+    let mut old = behind(api_keys("a", "alice"));
+    *old.manager(0, EARLY) = json!([{ "name": "own" }]);
+    assert!(is_removed(&mut fitted(&old, &with_rules(BY_HEADER))));
+}
+
+#[test]
+fn the_account_that_a_sender_of_events_names_keeps_arriving() {
+    let rule =
+        json!({ "paths": ["/hooks"], "source": "github-events", "client": { "header": "x-user" } });
+    let rules = with_rules(&json!({ "rules": [rule] }).to_string());
+    let verifier = on_request("verify(h:headers():get('x-user'))");
+
+    let new = run(&behind(verifier), &rules).unwrap();
+    assert!(!new.text.contains(EARLY) && ids(&new.findings).contains(&"not-judged"));
+    assert!(run(&behind(api_keys("a", "alice")), &rules).unwrap().text.contains(EARLY));
 }
 
 #[test]
@@ -216,19 +263,18 @@ fn a_credential_that_names_the_client_stays_and_needs_no_protection() {
 }
 
 #[test]
-fn a_header_that_authentication_may_read_is_not_removed() {
-    let grpc = with_settings("ext_authz.v3.ExtAuthz", &json!({ "grpc_service": {} }));
-    let mut reader = authz("a", &json!({ "exact": "x-user" }));
-    reader["typed_config"]["allowed_headers"] = json!({ "patterns": [{ "prefix": "x-" }] });
-    for authentication in [grpc, reader] {
-        let old = with_open_route(authentication, &json!({ "prefix": "/" }));
-        assert!(refusal(&old, BY_HEADER).what.contains("other spellings"));
+fn a_filter_that_only_reads_the_header_is_refused_until_a_proxy_is_named() {
+    let mut service = authz("a", &json!({ "exact": "x-plan" }));
+    service["typed_config"]["allowed_headers"] = json!({ "patterns": [{ "exact": "x-user" }] });
+    for reader in [service, on_request("verify(h:headers():get('x-user'))")] {
+        let old = behind(reader);
+        assert!(refusal(&old, BY_HEADER).instead.contains("--client-header-set-by"));
+        assert!(!is_removed(&mut fitted(&old, &set_by("nginx", None))));
     }
 }
 
 #[test]
 fn a_header_that_no_filter_can_set_is_an_error() {
-    let on_request = |body: &str| script(&format!("function envoy_on_request(h) {body} end"));
     for unrelated in [
         authz("a", &json!({ "exact": "x-user-id" })),
         authz("a", &json!({ "safe_regex": { "regex": "x-account.*" } })),
@@ -244,14 +290,14 @@ fn a_header_that_no_filter_can_set_is_an_error() {
         on_request("h:headers():replace('x-' .. field, name)"),
     ] {
         let new = run(&behind(possible), &with_rules(BY_HEADER)).unwrap();
-        assert_eq!(ids(&new.findings), ["client-unproven"]);
+        assert_eq!(ids(&new.findings), [""; 0]);
     }
     for unseen in [
         script("require('login')"),
         with_settings("lua.v3.Lua", &json!({ "default_source_code": { "filename": "a.lua" } })),
     ] {
         let new = run(&behind(unseen), &with_rules(BY_HEADER)).unwrap();
-        assert_eq!(ids(&new.findings), ["script-may-change-path", "client-unproven"]);
+        assert_eq!(ids(&new.findings), ["script-may-change-path"]);
     }
 }
 
@@ -273,12 +319,23 @@ fn a_declared_proxy_in_front_may_name_clients_in_one_header() {
 }
 
 #[test]
-fn a_proxy_counts_for_no_header_that_envoy_sets_or_removes() {
+fn a_named_proxy_prevents_our_removal_and_takes_an_earlier_one_away() {
     let old = with_open_route(api_keys("a", "alice"), &json!({ "prefix": "/" }));
-    let mut new = fitted(&old, &set_by("nginx", None));
-    assert_eq!(new.0, fitted(&old, &with_rules(BY_HEADER)).0);
+    let named = fitted(&old, &set_by("nginx", None));
+    assert!(!named.0.to_string().contains(EARLY) && named.ids().contains(&"client-unproven"));
 
+    let named_later = fitted(&fitted(&old, &with_rules(BY_HEADER)), &set_by("nginx", None));
+    assert_eq!(named_later.0, named.0);
+    let guarded = document("envoy.json", &format!("{:#}", named_later.0));
+    let restored = latchkey_envoy_files::remove(&guarded, &[], None).unwrap();
+    assert_eq!(restored.text, format!("{:#}", old.0));
+}
+
+#[test]
+fn a_proxy_counts_for_no_header_that_the_user_removes() {
+    let mut new = envoy();
     new.filters(0).remove(0);
+    *new.manager(0, "route_config.internal_only_headers") = json!(["x-user"]);
     let Err(IntoError::Refused(refusals)) = run(&new, &set_by("nginx", None)) else {
         panic!("accepted")
     };
@@ -358,4 +415,72 @@ fn an_error_in_a_flag_names_the_flag_and_no_line() {
     let request = IntoRequest { rules: Some(rules), ..IntoRequest::default() };
     let Err(IntoError::Input(error)) = run(&envoy(), &request) else { panic!("accepted") };
     assert!(error.to_string().starts_with("the command line: --path: "), "{error}");
+}
+
+#[test]
+fn two_scripts_that_name_clients_may_collide() {
+    let login =
+        |service: &str| on_request(&format!("h:headers():replace('x-user', ask('{service}'))"));
+    for (second, is_in_doubt) in [("staff", false), ("partners", true)] {
+        let new = fitted(&two_listeners(login("staff"), login(second)), &with_rules(BY_HEADER));
+        assert_eq!(new.ids().contains(&"clients-may-collide"), is_in_doubt);
+    }
+}
+
+#[test]
+fn providers_without_an_issuer_differ_by_their_keys() {
+    let mut new = fitted(&behind(issuer("login")), &with_rules(RULES));
+    let config = &mut new.filters(0)[0]["typed_config"];
+    let provider =
+        |file| json!({ "local_jwks": { "filename": file }, "payload_in_metadata": "jwt_payload" });
+    config["providers"] = json!({ "a": provider("a.json"), "b": provider("b.json") });
+    config["rules"][0]["requires"] = json!({ "allow_missing": {} });
+    assert!(new.ids().contains(&"clients-collide"));
+}
+
+#[test]
+fn an_empty_requirement_sets_no_header() {
+    let mut old = behind(issuer("login"));
+    old.filters(0)[0]["typed_config"]["rules"][0]["requires"] = json!({});
+    assert!(refusal(&old, BY_HEADER).what.contains("asks for no token"));
+}
+
+/// Whether `check` warns if the first of two routes has these fields.
+fn is_routing_reported(first: &Value, fingerprint: &[&str]) -> bool {
+    let mut file = envoy();
+    let usual = file.route(0, "").clone();
+    let routes = file.manager(0, "route_config.virtual_hosts.0.routes");
+    *routes = json!([usual, usual]);
+    routes[0].as_object_mut().unwrap().extend(first.as_object().unwrap().clone());
+
+    let mut rules: Value = serde_json::from_str(RULES).unwrap();
+    rules["rules"][0]["fingerprint"] = json!({ "headers": fingerprint });
+    rules["rules"][0]["execute"] = json!({ "mode": "attached" });
+    let new = run(&file, &with_rules(&rules.to_string())).unwrap();
+    ids(&new.findings).contains(&"routing-header-ignored")
+}
+
+#[test]
+fn a_header_that_chooses_the_service_gets_a_warning_unless_the_rule_compares_it() {
+    let matching = |list: &str, name: &str, cluster: &str| {
+        let conditions = json!([{ "name": name, "string_match": { "exact": "b" } }]);
+        json!({ "match": { "prefix": "/", list: conditions }, "route": { "cluster": cluster } })
+    };
+    let clusters = json!([{ "name": "payments", "weight": 1 }, { "name": "other", "weight": 1 }]);
+    let weighted = json!({ "clusters": clusters, "header_name": "x-brand" });
+
+    for (route, compared) in [
+        (matching("headers", "X-Brand", "other"), "x-brand"),
+        (matching("cookies", "brand", "other"), "cookie:brand"),
+        (json!({ "route": { "cluster_header": "x-brand" } }), "x-brand"),
+        (json!({ "route": { "weighted_clusters": weighted } }), "x-brand"),
+    ] {
+        assert!(is_routing_reported(&route, &[]), "{route}");
+        assert!(!is_routing_reported(&route, &[compared]), "{route}");
+    }
+    for (name, cluster) in
+        [("x-brand", "payments"), ("x-tenant-id", "other"), ("content-type", "other")]
+    {
+        assert!(!is_routing_reported(&matching("headers", name, cluster), &[]), "{name}");
+    }
 }

@@ -69,10 +69,6 @@ fn routes_that_come_by_rds_are_shared_with_the_users_config_source() {
     assert_eq!(new.manager(1, "rds"), old.manager(0, "rds"));
     assert!(run(&old, &with_rules(RULES)).unwrap().lacks_routes);
 
-    let mut with_tls = Bootstrap(old.0.clone());
-    *with_tls.chain(0, "transport_socket.name") = "tls".into();
-    assert!(run(&with_tls, &with_rules(RULES)).unwrap().warnings[0].contains("forge"));
-
     let with_routes = run_with(&text("envoy.json", &old.0), &routes, with_rules(RULES));
     assert!(!with_routes.lacks_routes);
     assert_eq!(with_routes.resources[0].text, routes.text);
@@ -100,20 +96,45 @@ fn a_direct_filter_under_rds_gets_the_internal_listener_that_check_advises() {
 }
 
 #[test]
-fn unseen_routes_may_read_a_certificate_and_may_repeat_requests_without_a_key() {
-    let (mut old, _) = with_rds(envoy());
+fn unseen_routes_may_repeat_requests_without_a_key() {
+    let (old, _) = with_rds(envoy());
     let optional_key = RULES.replace(r#""client""#, r#""key": { "required": false }, "client""#);
     let new = run(&old, &with_rules(&optional_key)).unwrap();
     assert!(new.reasons.join(" ").contains("a route outside these files"), "{:?}", new.reasons);
     assert!(!new.text.contains("keep"));
+}
 
+fn ask_for_certificates(envoy: &mut Bootstrap) {
     let tls = json!({ "common_tls_context": { "validation_context": {} } });
-    *old.chain(0, "transport_socket.typed_config") = tls;
-    assert_eq!(ids(&refusals(run(&old, &with_rules(RULES)))), ["execution-differs"]);
+    *envoy.chain(0, "transport_socket.typed_config") = tls;
+}
 
-    let (mut direct, _) = with_rds(fitted(&envoy(), &with_rules(RULES)));
-    *direct.chain(0, "transport_socket") = old.chain(0, "transport_socket").take();
-    assert!(!run(&direct, &IntoRequest::default()).unwrap().text.contains("latchkey_execute"));
+#[test]
+fn rules_are_attached_if_a_later_route_may_read_a_certificate() {
+    let (plain, _) = with_rds(envoy());
+    let shared = fitted(&plain, &with_rules(RULES));
+    let (direct, _) = with_rds(fitted(&envoy(), &with_rules(RULES)));
+
+    for (mut old, has_latchkey) in [(plain, false), (shared, true), (direct, true)] {
+        ask_for_certificates(&mut old);
+        assert_eq!(old.ids().contains(&"execution-differs"), has_latchkey);
+
+        let request = if has_latchkey { IntoRequest::default() } else { with_rules(RULES) };
+        let mut new = Bootstrap(parsed(&run(&old, &request).unwrap().text));
+        assert_eq!(rules(&mut new)["rules"][0]["execute"], json!({ "mode": "attached" }));
+        assert_eq!(new.findings().exit_code(false), 0, "{:?}", new.ids());
+    }
+}
+
+#[test]
+fn a_user_who_shows_the_routes_can_keep_certificates_detached() {
+    let (mut old, routes) = with_rds(envoy());
+    ask_for_certificates(&mut old);
+    let detached = RULES.replace(r#""client""#, r#""execute": { "mode": "detached" }, "client""#);
+    assert_eq!(ids(&refusals(run(&old, &with_rules(&detached)))), ["execution-differs"]);
+
+    let new = run_with(&text("envoy.json", &old.0), &routes, with_rules(&detached));
+    assert!(new.text.contains("latchkey_execute"));
 }
 
 #[test]

@@ -251,16 +251,15 @@ fn a_header_names_clients_only_if_each_guarded_route_sets_it() {
 }
 
 #[test]
-fn the_user_can_vouch_for_a_script_but_not_for_nothing() {
-    let vouched = |envoy: &Envoy| {
-        let client_header_set_by = Some("firewall".to_owned());
-        with(BY_HEADER, &Manifests { client_header_set_by, ..envoy.values() })
-    };
+fn an_external_service_may_name_clients_once_envoy_removes_their_own_name() {
     let mut envoy = Envoy::gateway(39);
-    assert_refused(&vouched(&envoy), "no filter before Latchkey sets it");
-    envoy.extend("ext_proc", "ext_proc.v3.ExternalProcessor");
     assert_refused(&envoy.print(BY_HEADER), "--client-header-set-by");
-    assert_eq!(vouched(&envoy).code, 0);
+    envoy.extend("ext_proc", "ext_proc.v3.ExternalProcessor");
+    let printed = envoy.print(BY_HEADER);
+    assert!(
+        printed.code == 0 && printed.stdout.contains("latchkey_remove_x-client-id"),
+        "{printed:?}"
+    );
 }
 
 #[test]
@@ -302,15 +301,20 @@ fn limits_that_the_user_has_chosen_stay() {
 }
 
 #[test]
-fn a_route_that_reads_a_certificate_is_refused_and_others_let_its_client_pass() {
+fn certificates_make_rules_attached_and_a_detached_rule_needs_routes_that_ignore_them() {
     let mut envoy = Envoy::gateway(39);
     let tls = json!({ "@type": "Tls", "common_tls_context": { "validation_context": {} } });
     envoy.chain = json!({ "transport_socket": { "typed_config": tls } });
     envoy.route()["route"]["prefix_rewrite"] = json!("/");
-    assert!(envoy.print(BY_TOKEN).stdout.contains("routes_ignore_certificates = true\n"));
+    let usual = envoy.print(BY_TOKEN).stdout;
+    assert!(usual.contains(r#""mode": "attached""#) && !usual.contains("routes_ignore"), "{usual}");
+
+    let execute = r#""execute": { "mode": "detached", "cluster": "latchkey_execute" }, "client""#;
+    let detached = BY_TOKEN.replace(r#""client""#, execute);
+    assert!(envoy.print(&detached).stdout.contains("routes_ignore_certificates = true\n"));
     let header = json!({ "key": "x-user", "value": "%DOWNSTREAM_PEER_SUBJECT%" });
     envoy.route()["request_headers_to_add"] = json!([{ "header": header }]);
-    assert_refused(&envoy.print(BY_TOKEN), "inner-needs-first-listener");
+    assert_refused(&envoy.print(&detached), "inner-needs-first-listener");
 }
 
 #[test]

@@ -138,7 +138,7 @@ fn no_route_hedges_towards_a_cluster_that_may_have_a_retry_policy() {
         let clusters =
             json!([{ "name": "payments", "weight": 1 }, { field: "other", "weight": 1 }]);
         *old.route(0, "route") = json!({ "weighted_clusters": { "clusters": clusters } });
-        assert!(!guarded(&old).0.to_string().contains("hedge"));
+        assert!(!crate::into::run(&old, &with_rules(RULES)).unwrap().text.contains("hedge"));
     }
 }
 

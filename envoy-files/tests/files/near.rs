@@ -275,10 +275,12 @@ fn verified_tokens_can_name_clients() {
 }
 
 #[test]
-fn tokens_must_cover_all_paths() {
+fn tokens_that_cover_only_some_paths_need_the_removal_of_the_header() {
     let mut it = Bootstrap::new();
     it.filters(0)[0] = jwt("/payments/refunds", &json!({ "provider_name": "a" }));
-    assert_eq!(it.ids(), ["client-unproven"]);
+    assert_eq!(it.ids(), [""; 0]);
+    *it.manager(0, "early_header_mutation_extensions") = json!([]);
+    assert_eq!(it.ids(), ["client-forgeable"]);
 }
 
 #[test]

@@ -31,13 +31,13 @@ fn text_output_starts_with_errors() {
     let found = check(None, Some(&document("envoy.yaml", &text))).unwrap();
     insta::assert_snapshot!(human(&found), @r#"
     error[failure-policy-open]: the filter fails open
-      at: envoy.yaml:137: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.failure_policy (listener ingress)
+      at: envoy.yaml:143: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.failure_policy (listener ingress)
       why: If the filter fails, every request passes unguarded.
       instead: failure_policy: FAIL_RELOAD
       docs: docs/check.md#failure-policy-open
 
     warning[clients-anonymous]: all clients without a name count as one client
-      at: envoy.yaml:158: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.configuration.value: rules[0].client.missing (listener ingress)
+      at: envoy.yaml:164: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.configuration.value: rules[0].client.missing (listener ingress)
       why: All clients without a name share their keys. A client that guesses or reuses another's key gets the other's response.
       instead: `"missing": "reject"`, or `bypass` if they need no guard
       docs: docs/check.md#clients-anonymous

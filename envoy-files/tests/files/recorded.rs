@@ -106,14 +106,42 @@ fn envoy_gateway_keeps_the_idle_timeout_that_a_cluster_has() {
 }
 
 #[test]
-fn requests_without_a_key_keep_a_platforms_default_retries_only_if_these_are_safe() {
+fn a_platforms_default_retries_without_a_key_are_left_to_the_user() {
     for form in FORMS {
         let fields = json!({ "key": { "required": false } });
         let printed = print(form, dump(form, "prepared"), Some(Stage::Switch), &fields);
         let keep = r#""unkeyed_retries": "keep""#;
-        assert_eq!(printed.stdout.contains(keep), form == "istio-sidecar", "{form}");
-        // Istio's gateways also retry after gRPC's `unavailable`, so the user has to choose.
-        assert_eq!(printed.stderr.contains(keep), form.starts_with("istio-gateway"), "{form}");
+        assert!(!printed.stdout.contains(keep), "{form}");
+        assert_eq!(printed.stderr.contains(keep), form.starts_with("istio"), "{form}");
+    }
+}
+
+#[test]
+fn each_platform_removes_a_callers_own_name_unless_a_proxy_is_named() {
+    let rules = r#"{ "rules": [ { "paths": ["/payments"], "client": { "header": "x-user" } } ] }"#;
+    let claim =
+        r#""claim_to_headers":[{"claim_name":"sub","header_name":"x-user"}],"payload_in_metadata""#;
+    for form in FORMS {
+        let text = read(form, "prepared.json").replace(r#""claim_to_headers""#, r#""unused""#);
+        let dump = document("dump.json", &text.replace(r#""payload_in_metadata""#, claim));
+        for proxy in [None, Some("cdn".to_owned())] {
+            let is_named = proxy.is_some();
+            let values = Manifests {
+                dump: Some(dump.clone()),
+                client_header_set_by: proxy,
+                filter: "127.0.0.1:5000/filter:1".to_owned(),
+                ..values(form.parse().unwrap())
+            };
+            let printed = with(rules, &values);
+            let manifests = json!(documents(&printed.stdout)).to_string();
+            assert_eq!(printed.code, 0, "{form}: {}", printed.stderr);
+            assert_eq!(
+                manifests.contains(r#""mutations":[{"remove":"x-user"}]"#),
+                !is_named,
+                "{form}"
+            );
+            assert_eq!(manifests.contains("headers_set_by"), is_named, "{form}");
+        }
     }
 }
 

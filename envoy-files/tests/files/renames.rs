@@ -239,8 +239,9 @@ fn a_script_that_loads_other_code_may_set_the_clients_header() {
         let code = format!("local login = {loader} function envoy_on_request(r) login(r) end");
         let mut envoy = with_filter("lua.v3.Lua", &json!({ "inline_code": code }), &Value::Null);
         envoy.rule(|rule| rule["client"] = json!({ "header": "x-login" }));
+        *envoy.manager(0, "route_config.internal_only_headers") = json!(["x-login"]);
 
-        assert_eq!(envoy.ids(), ["client-unproven"], "{loader}");
+        assert_eq!(envoy.ids(), [""; 0], "{loader}");
         assert!(
             human(&compare(&envoy.0, &envoy.0)).contains("Lua code in other files"),
             "{loader}"

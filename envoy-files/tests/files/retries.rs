@@ -32,17 +32,21 @@ fn unkeyed(file: &Bootstrap, rule: Value) -> (Value, bool, bool) {
 }
 
 #[test]
-fn safe_retries_are_kept_if_keys_are_optional_and_the_rule_does_not_choose() {
+fn safe_retries_are_left_to_the_user_and_stay_if_envoys_file_keeps_them() {
     let optional = json!({ "required": false });
-    for (rule, written) in [
-        (json!({ "key": optional }), json!("keep")),
-        (json!({ "key": optional, "mode": "observe" }), json!("keep")),
-        (json!({ "key": optional, "execute": { "mode": "attached" } }), json!("keep")),
-        (json!({ "key": optional, "unkeyed_retries": "strip" }), json!("strip")),
-        (json!({}), Value::Null),
+    for (rule, written, is_named) in [
+        (json!({ "key": optional }), Value::Null, true),
+        (json!({ "key": optional, "unkeyed_retries": "keep" }), json!("keep"), false),
+        (json!({ "key": optional, "unkeyed_retries": "strip" }), json!("strip"), false),
+        (json!({}), Value::Null, false),
     ] {
-        assert_eq!(unkeyed(&with_safe_retries(), rule), (written, false, false));
+        assert_eq!(unkeyed(&with_safe_retries(), rule), (written, is_named, false));
     }
+
+    let keeps = request(json!({ "key": optional, "unkeyed_retries": "keep" }));
+    let kept =
+        Bootstrap(serde_json::from_str(&run(&with_safe_retries(), &keeps).unwrap().text).unwrap());
+    assert_eq!(unkeyed(&kept, json!({ "key": optional })), (json!("keep"), false, false));
     assert_eq!(unkeyed(&envoy(), json!({ "key": optional })), (Value::Null, false, false));
 }
 

@@ -1,27 +1,30 @@
 //! `latchkey check`: whether a client can spoof its identity, and so get another client's stored
 //! responses.
 //!
-//! A header is safe if a filter before Latchkey sets or verifies it, or if a declared proxy
-//! overwrites it. `case.guard` is the Latchkey filter, and `before()` lists the HTTP filters that
-//! run before it.
+//! A header is safe if Envoy removes a caller's value and a filter before Latchkey sets its own, or
+//! if a declared proxy overwrites it. `case.guard` is the Latchkey filter, and `before()` lists the
+//! HTTP filters that run before it.
 
+mod incoming;
 mod namesakes;
 mod opaque;
 mod proxy;
 mod removed;
+mod routing;
 mod sources;
-mod spellings;
 mod tokens;
 
 use latchkey_core::config::{ClientName, Rule};
 
+pub(crate) use self::incoming::{
+    EARLY, headers_to_remove, is_removed_early, removal_of, removed_by_us,
+};
 pub(crate) use self::opaque::{collect, computes_names, names};
-pub(crate) use self::proxy::SET_BY;
 use self::proxy::proxy_that_sets;
+pub(crate) use self::proxy::{SET_BY, declared_proxy};
 pub(crate) use self::removed::may_remove;
 pub(super) use self::sources::Sources;
 pub(crate) use self::sources::{DECLARE, SAME_CLIENTS};
-pub(crate) use self::spellings::{EARLY, is_written_by_filter, should_remove};
 pub(super) use self::tokens::{Uncovered, has_payload, jwt_required, uncovered};
 use self::tokens::{check_jwt_payload, jwt_proves};
 use super::order::is_authentication;
@@ -84,6 +87,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         namesakes::check(case, rule, found);
+        routing::check(case, rule, found);
         // Includes the client settings in `previous`, because an old name still gives access to
         // stored responses.
         for client in rule.clients() {
@@ -123,39 +127,54 @@ fn check_public_keys(case: &Case<'_>, found: &mut Findings) {
 
 /// Reports unless the header `name`, which names the rule's clients, is proven safe.
 fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
-    // The user can declare that a proxy in front of Envoy sets the header. That does not count if a
-    // filter writes the header too, because an incoming value is then untrusted.
-    if !is_written_by_filter(case.guard.before(), name)
-        && let Some(proxy) = proxy_that_sets(case.guard.manager, name)
-    {
+    if let Some(proxy) = proxy_that_sets(case.guard.manager, name) {
         return proxy::remind(case, name, &proxy, found);
     }
 
-    let proof = header_proof(case, name, rule, |_| true);
-    // Even a filter that sets the header can be skipped, with another spelling of the path.
-    if proof != Proof::None {
-        spellings::check(case, rule, name, found);
-    }
-    if proof == Proof::Proven {
-        return;
-    }
+    // A filter that only verifies the header is of no use if the caller's value must not arrive.
+    let needs_setter = headers_to_remove(case.guard.before(), rule).contains(&name)
+        || is_removed_early(case.guard.manager, name);
+    let routes = case.routes(rule);
+    let mut filters = case.guard.before().to_vec();
+    filters.retain(|filter| !needs_setter || !opaque::cannot_set(filter, &routes, name));
 
+    match header_proof(case, &filters, name, rule) {
+        Proof::None => report_unset(case, &filters, rule, name, found),
+        Proof::Unknown | Proof::Proven if needs_setter => incoming::check(case, rule, name, found),
+        Proof::Unknown => {
+            let place = case.place(&case.guard.manager.node.path_of("http_filters"));
+            let what = format!(
+                "callers of the rule `{}` send `{name}` themselves, and it is unknown whether a \
+                 filter verifies it",
+                rule.name
+            );
+            let instead = "no change if one of these filters refuses each wrong value";
+            found.add(Lint::NotJudged, place, what, instead);
+        }
+        Proof::Proven => {}
+    }
+}
+
+/// Reports that none of `filters` sets the header `name` for some of the rule's requests.
+fn report_unset(
+    case: &Case<'_>,
+    filters: &[Filter<'_>],
+    rule: &Rule,
+    name: &str,
+    found: &mut Findings,
+) {
     // Give the most exact cause: a `jwt_authn` that could set the header, but skips these paths.
     let uncovered = uncovered(case, rule, |provider| jwt_proves(provider, name));
-    if let Some(Uncovered { path, what, instead }) = uncovered
-        && proof == Proof::None
-    {
+    if let Some(Uncovered { path, what, instead }) = uncovered {
         let what = format!("{what}, so nothing sets `{name}` for them");
         found.add(Lint::ClientForgeable, case.place(&path), what, instead);
         return;
     }
 
-    if proof == Proof::None
-        && let Some(open) = open_route(case, name, rule)
-    {
+    if let Some(open) = open_route(case, filters, name, rule) {
         let what = format!(
-            "this route turns off the filter that sets `{name}`, so anybody can name a client of \
-             the rule `{}`",
+            "this route turns off the filter that sets `{name}`, which names the clients of the \
+             rule `{}`",
             rule.name
         );
         let instead = "`paths` in the rule that leave out this route, or `metadata: { \
@@ -165,60 +184,45 @@ fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) 
     }
 
     let place = case.place(&case.guard.manager.node.path_of("http_filters"));
-    let rule = &rule.name;
+    let what = format!(
+        "`{name}` names the clients of the rule `{}`, and no filter before Latchkey sets it",
+        rule.name
+    );
+    let about_proxy = proxy::advice(case.guard.manager, name);
     let instead = format!(
         "an authentication filter before Latchkey that sets `{name}`, such as api_key_auth with \
-         `forwarding.header`, or jwt_authn with `claim_to_headers`"
+         `forwarding.header`, or jwt_authn with `claim_to_headers`. {about_proxy}. {OWN_LOGINS}"
     );
-    if proof == Proof::Unknown {
-        let what = format!("`{name}` names the clients of the rule `{rule}`");
-        let instead =
-            format!("no change if one of these filters overwrites `{name}`, otherwise {instead}");
-        found.add(Lint::ClientUnproven, place, what, instead);
-    } else {
-        let what = format!(
-            "`{name}` names the clients of the rule `{rule}`, and no filter before Latchkey sets it"
-        );
-        let about_proxy = proxy::advice(case.guard.manager, name);
-        found.add(
-            Lint::ClientForgeable,
-            place,
-            what,
-            format!("{instead}. {about_proxy}. {OWN_LOGINS}"),
-        );
-    }
+    found.add(Lint::ClientForgeable, place, what, instead);
 }
 
 /// Checks that clients cannot send the certificate's header themselves.
 fn check_certificate_header(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let manager = &case.guard.manager.node;
-    if manager.text("forward_client_cert_details") == Some("SANITIZE_SET") {
+    let mut logins = case.guard.before().to_vec();
+    logins.retain(is_authentication);
+    let is_safe = match manager.text("forward_client_cert_details") {
+        Some("SANITIZE_SET") => true,
+        // Envoy removes a caller's value, so a filter has to set the header.
+        Some("SANITIZE") | None => {
+            header_proof(case, &logins, CERTIFICATE_HEADER, rule) != Proof::None
+        }
+        Some(_) => false,
+    };
+    if is_safe {
         return;
     }
-    if header_proof(case, CERTIFICATE_HEADER, rule, is_authentication) != Proof::None {
-        return;
-    }
+
     let place = case.place(&manager.path_of("forward_client_cert_details"));
     let what = format!("`{CERTIFICATE_HEADER}` names the clients, and they can send it themselves");
     let instead = "forward_client_cert_details: SANITIZE_SET, or `\"uri_san\": true`";
     found.add(Lint::ClientForgeable, place, what, instead);
 }
 
-/// Whether the filters before Latchkey make a header safe on all routes of the rule. On each route
-/// the strongest filter counts, and the weakest route decides.
-///
-/// Only filters for which `counts` is true are asked, and never Latchkey's own helpers
-/// (*carriers*).
-fn header_proof(
-    case: &Case<'_>,
-    header: &str,
-    rule: &Rule,
-    counts: impl Fn(&Filter<'_>) -> bool,
-) -> Proof {
-    let filters =
-        || case.guard.before().iter().filter(|filter| !filter.is_carrier() && counts(filter));
-
-    let on_route = |route: &Route<'_>| proof_on_route(filters(), route, header, rule);
+/// Whether `filters` set or verify a header on all routes of the rule. On each route the strongest
+/// filter counts, and the weakest route decides.
+fn header_proof(case: &Case<'_>, filters: &[Filter<'_>], header: &str, rule: &Rule) -> Proof {
+    let on_route = |route: &Route<'_>| proof_on_route(filters, route, header, rule);
     if let Some(weakest) = case.routes(rule).iter().map(on_route).min() {
         return weakest;
     }
@@ -227,35 +231,36 @@ fn header_proof(
     let without_routes = |filter: &Filter<'_>| {
         if filter.needs_route() { Proof::Unknown } else { proof(filter, None, header, rule) }
     };
-    filters().map(without_routes).max().unwrap_or(Proof::None)
+    filters.iter().map(without_routes).max().unwrap_or(Proof::None)
 }
 
 /// The strongest proof among the `filters` that run on `route`.
-fn proof_on_route<'f>(
-    filters: impl Iterator<Item = &'f Filter<'f>>,
-    route: &Route<'_>,
-    header: &str,
-    rule: &Rule,
-) -> Proof {
-    filters
-        .filter(|filter| route.runs(filter))
-        .map(|filter| proof(filter, route.per_filter(filter.name()).as_ref(), header, rule))
-        .max()
-        .unwrap_or(Proof::None)
+fn proof_on_route(filters: &[Filter<'_>], route: &Route<'_>, header: &str, rule: &Rule) -> Proof {
+    let running = filters.iter().filter(|filter| route.runs(filter));
+    running.map(|filter| proof(filter, Some(route), header, rule)).max().unwrap_or(Proof::None)
 }
 
 /// A route of the rule on which no filter sets `header`, if one does on the rule's other routes.
-fn open_route<'a>(case: &Case<'a>, header: &str, rule: &Rule) -> Option<Route<'a>> {
-    let filters = || case.guard.before().iter().filter(|filter| !filter.is_carrier());
-    let is_open = |route: &Route<'_>| proof_on_route(filters(), route, header, rule) == Proof::None;
+fn open_route<'a>(
+    case: &Case<'a>,
+    filters: &[Filter<'_>],
+    header: &str,
+    rule: &Rule,
+) -> Option<Route<'a>> {
+    let is_open = |route: &Route<'_>| proof_on_route(filters, route, header, rule) == Proof::None;
     let (open, others): (Vec<_>, Vec<_>) = case.routes(rule).into_iter().partition(is_open);
     open.into_iter().next().filter(|_| !others.is_empty())
 }
 
-/// Whether a filter makes a header safe for the rule's requests. `own` is the route's configuration
-/// of it.
-fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule) -> Proof {
+/// Whether a filter sets or verifies a header for the rule's requests on `route`. Latchkey's own
+/// helpers (*carriers*) never do.
+fn proof(filter: &Filter<'_>, route: Option<&Route<'_>>, header: &str, rule: &Rule) -> Proof {
+    if filter.is_carrier() {
+        return Proof::None;
+    }
     let Some(config) = filter.config() else { return Proof::Unknown };
+    let own = route.and_then(|route| route.settings_for(filter));
+    let own = own.as_ref();
     let is_header = |name: Option<&str>| name.is_some_and(|name| name.eq_ignore_ascii_case(header));
 
     let proven = match filter.kind {
@@ -272,7 +277,7 @@ fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule)
         "JwtAuthentication" => {
             let mut providers = config.entries("providers").into_iter();
             if providers.any(|(_, provider)| jwt_proves(&provider, header)) {
-                return jwt_required(&config, rule);
+                return jwt_required(filter, route, rule);
             }
             false
         }

@@ -5,7 +5,7 @@
 //! In Istio, a *sidecar* is the Envoy in a service's pod. If its rule names clients by their
 //! certificate (`UriSan`), it sees the calling workload, which may be a gateway with many users.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use latchkey_core::config::{ClientName, Rule};
 use serde_json::Value;
@@ -14,7 +14,7 @@ use super::removed;
 use super::sources::{DECLARE, SAME_CLIENTS, naming_providers};
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
-use crate::read::{ControlPlane, Matcher, Overlap, SIDECAR_LISTENER};
+use crate::read::{ControlPlane, Matcher, Overlap, SIDECAR_LISTENER, jwt};
 
 /// How the name of a cluster begins that leads to an Istio gateway. Each gateway's Service has the
 /// status port 15021, and the Service's host name follows.
@@ -30,12 +30,11 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let has_lost_credential = removed::check_credentials(case, rule, found);
     // If the fingerprint has `authorization`, and Envoy lets that header reach the filter, a
     // namesake's request differs from the first one. It gets an error, and never the response.
-    if !has_lost_credential && compares(rule, "authorization") {
-        return;
-    }
+    let compares_logins = !has_lost_credential && compares(rule, "authorization");
 
-    check_issuers(case, rule, found);
-    if rule.client.name == ClientName::UriSan
+    check_issuers(case, rule, compares_logins, found);
+    if !compares_logins
+        && rule.client.name == ClientName::UriSan
         && case.guard.manager.listener_name() == SIDECAR_LISTENER
     {
         check_gateways(case, rule, found);
@@ -50,11 +49,27 @@ fn compares(rule: &Rule, header: &str) -> bool {
 }
 
 /// Reports a rule that takes names from several JWT issuers, unless each provider copies its issuer
-/// into a header of the fingerprint.
-fn check_issuers(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+/// into a header of the fingerprint, or the rule compares the tokens in `authorization`.
+fn check_issuers(case: &Case<'_>, rule: &Rule, compares_logins: bool, found: &mut Findings) {
     let providers = naming_providers(case, rule, &case.routes(rule));
-    let issuers: BTreeSet<&str> =
-        providers.iter().map(|(_, provider)| provider.text("issuer").unwrap_or("any")).collect();
+    let reads_only_authorization = |provider: &Node<'_>| {
+        let is_authorization = |source: &Node<'_>| {
+            source.text("name").is_some_and(|name| name.eq_ignore_ascii_case("authorization"))
+        };
+        provider.items("from_headers").iter().all(is_authorization)
+            && provider.items("from_params").is_empty()
+            && provider.items("from_cookies").is_empty()
+    };
+    if compares_logins && providers.iter().all(|(_, provider)| reads_only_authorization(provider)) {
+        return;
+    }
+
+    // The name for messages, by who signs. Providers without an `issuer` differ by their keys.
+    let mut issuers = BTreeMap::new();
+    for (name, provider) in &providers {
+        let signer = jwt::issuer(provider).map(Value::to_string);
+        issuers.insert(signer, provider.text("issuer").unwrap_or(name));
+    }
 
     let shows_issuer = |provider: &Node<'_>| {
         let mut claims = provider.items("claim_to_headers").into_iter();
@@ -67,7 +82,7 @@ fn check_issuers(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
         return;
     }
 
-    let issuers = Vec::from_iter(issuers).join("` and `");
+    let issuers = Vec::from_iter(issuers.into_values()).join("` and `");
     let what = format!(
         "the rule `{}` takes names from the issuers `{issuers}`. Two clients with the same name \
          would get each other's responses",

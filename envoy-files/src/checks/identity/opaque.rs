@@ -6,6 +6,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use crate::node::Node;
+use crate::read::{Filter, Route, plain_code};
 
 /// Lua code that loads other code.
 const LUA_LOADERS: [&str; 5] = ["require", "dofile", "load(", "loadfile", "loadstring"];
@@ -50,14 +51,34 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
     }
 }
 
-/// Whether `ext_authz` takes the header from its service's response, and never sends the client's
-/// value to the service.
-pub(super) fn authz_only_sets(config: &Node<'_>, header: &str) -> bool {
-    let list = "http_service.authorization_response.allowed_upstream_headers";
-    let added = config.items("http_service.authorization_request.headers_to_add");
-    lists_header(config, list, header)
-        && !sends_to_service(config, header)
-        && !added.iter().any(|entry| names(&entry.value().to_string(), header))
+/// Whether the file shows that `filter` cannot set the header on these `routes`, although it may
+/// read it.
+pub(super) fn cannot_set<'a>(filter: &Filter<'a>, routes: &[Route<'a>], header: &str) -> bool {
+    let Some(config) = filter.config() else { return false };
+    let of_routes: Vec<_> = routes.iter().filter_map(|route| route.settings_for(filter)).collect();
+
+    match filter.kind {
+        "ExtAuthz" => {
+            config.get("http_service").is_some()
+                && !takes_from_service(&config, header)
+                && !of_routes.iter().any(replaces_service)
+        }
+        "Lua" => of_routes.iter().map(Some).chain([None]).all(|own| {
+            scripts(&config, own).is_some_and(|all| !all.iter().any(|code| may_write(code, header)))
+        }),
+        _ => false,
+    }
+}
+
+/// Whether a script may write the header: by its name, by a computed name, or in other code.
+fn may_write(code: &str, header: &str) -> bool {
+    let is_other_header = |arguments: &str| {
+        let literal = arguments.strip_prefix('"').and_then(|literal| literal.split_once('"'));
+        literal.is_some_and(|(name, rest)| name != header && rest.starts_with(','))
+    };
+    let plain = plain_code(code);
+    let calls = [":replace(", ".replace(", ":add(", ".add("];
+    may_load_code(code) || calls.iter().any(|call| !plain.split(call).skip(1).all(is_other_header))
 }
 
 /// Whether `ext_authz` may send the header to its service. A gRPC service gets all headers by
@@ -70,7 +91,7 @@ fn sends_to_service(config: &Node<'_>, header: &str) -> bool {
 }
 
 /// Whether `ext_authz` may copy the header from its HTTP service's response into the request.
-fn takes_from_service(config: &Node<'_>, header: &str) -> bool {
+pub(super) fn takes_from_service(config: &Node<'_>, header: &str) -> bool {
     let lists = ["allowed_upstream_headers", "allowed_upstream_headers_to_append"];
     lists.iter().any(|list| {
         lists_header(config, &format!("http_service.authorization_response.{list}"), header)

@@ -7,9 +7,9 @@
 use latchkey_core::config::{ClientName, Part, Rule};
 use latchkey_core::http::part::names_caller;
 
+use super::incoming::{is_removed_early, is_written_by_filter};
 use super::opaque::may_select;
 use super::sources::providers;
-use super::spellings::{is_removed_early, is_written_by_filter};
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::{Filter, Input, removes_token};

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::config::{ClientName, ClientRule, Rule, RuleMode};
 
-use super::{CERTIFICATE_HEADER, jwt_proves, proxy_that_sets};
+use super::{CERTIFICATE_HEADER, Proof, header_proof, jwt_proves, proxy_that_sets};
 use crate::checks::{Case, Findings, Lint};
 use crate::finding::Place;
 use crate::node::Node;
@@ -29,6 +29,8 @@ struct Source {
     identifiers: BTreeSet<String>,
     /// All names with their API keys, if the file lists them.
     names: Option<BTreeMap<String, BTreeSet<String>>>,
+    /// Whether the file does not show where the names come from, as with a script.
+    is_unknown: bool,
 }
 
 /// Where keys are stored. Equal client names share their keys only if all three fields are equal.
@@ -48,6 +50,8 @@ enum Collision<'a> {
     PreviousSpace,
     /// Two lists of API keys overlap, but have different keys for this name.
     OtherApiKeys(&'a str),
+    /// It is unknown whether the two sources are the same.
+    UnknownSource,
 }
 
 /// The clients of a rule in a filter chain.
@@ -147,6 +151,10 @@ impl Clients {
         } else if is_same_source {
             return None;
         }
+
+        if self.source.is_unknown || other.source.is_unknown {
+            return Some(Collision::UnknownSource);
+        }
         Some(if is_same_space { Collision::SameSpace } else { Collision::PreviousSpace })
     }
 }
@@ -184,6 +192,11 @@ fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &
             "Under the previous settings, two with the same name can still share keys".to_owned(),
             "no `previous` or `previous_namespace`, once the old keys have expired".to_owned(),
         ),
+        Collision::UnknownSource => (
+            Lint::ClientsMayCollide,
+            "It is unknown whether a name means the same client in both".to_owned(),
+            format!("a `client.realm` for the newer of them, if names can repeat{how}. {DECLARE}"),
+        ),
         // Do not advise a `realm` here. It would also split the clients that are in both lists, and
         // their retries would run again.
         Collision::OtherApiKeys(name) => (
@@ -206,16 +219,15 @@ fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &
     found.add_after_switch(after_switch);
 }
 
-/// Finds what gives the rule's clients their names. `None` if the file does not show a source that
-/// could collide.
+/// Finds what gives the rule's clients their names. `None` if their names cannot collide, or if
+/// nothing gives them one, which other checks report.
 fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Source> {
+    let chain = &case.guard.manager.chain;
     let issuers = || of_providers(&naming_providers(case, rule, routes));
     match &rule.client.name {
         ClientName::Fixed(_) => None,
-        ClientName::UriSan => of_certificates(&case.guard.manager.chain),
-        ClientName::Header(name) if name == CERTIFICATE_HEADER => {
-            of_certificates(&case.guard.manager.chain)
-        }
+        ClientName::UriSan => of_certificates(chain),
+        ClientName::Header(name) if name == CERTIFICATE_HEADER => of_certificates(chain),
         ClientName::JwtClaim { .. } => issuers(),
         // A whole token cannot be mistaken for one of another issuer.
         ClientName::Header(name) if name == "authorization" => None,
@@ -223,8 +235,32 @@ fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Sour
             .or_else(|| {
                 running(case, routes).rev().find_map(|filter| of_filter(case, filter, name))
             })
-            .or_else(|| of_proxy(case, name)),
+            .or_else(|| of_proxy(case, name))
+            .or_else(|| of_unknown_filter(case, rule, routes, name)),
     }
+}
+
+/// The last filter that may write the client's name into `header`, such as a script. Two such
+/// filters count as one source if their settings are equal.
+fn of_unknown_filter<'a>(
+    case: &Case<'a>,
+    rule: &Rule,
+    routes: &[Route<'a>],
+    header: &str,
+) -> Option<Source> {
+    let may_set = |filter: &&Filter<'_>| {
+        header_proof(case, std::slice::from_ref(*filter), header, rule) != Proof::None
+    };
+    let filter = running(case, routes).rfind(may_set)?;
+
+    let configs = filter.configs_on(routes);
+    let settings: BTreeSet<_> = configs.iter().map(|config| config.value().to_string()).collect();
+    Some(Source {
+        label: format!("the filter `{}`", filter.name()),
+        identifiers: BTreeSet::from([String::from_iter(settings)]),
+        names: None,
+        is_unknown: true,
+    })
 }
 
 /// The filters before Latchkey that run on these routes.
@@ -270,20 +306,14 @@ fn of_providers(providers: &[(&str, Node<'_>)]) -> Option<Source> {
         None => format!("the keys of the provider `{name}`"),
     };
 
-    // Identify each provider by its `issuer`. If it has no `issuer`, use its JWKS: the URI, or the
-    // local key set.
-    let mut identifiers = BTreeSet::new();
-    for (_, provider) in providers {
-        let keys = provider.at("remote_jwks.http_uri.uri").or(provider.get("local_jwks"));
-        identifiers
-            .extend(provider.get("issuer").or(keys).map(|identity| identity.value().to_string()));
-    }
-    (!identifiers.is_empty()).then_some(Source { label, identifiers, names: None })
+    let signers = providers.iter().filter_map(|(_, provider)| jwt::issuer(provider));
+    let identifiers: BTreeSet<_> = signers.map(ToString::to_string).collect();
+    (!identifiers.is_empty()).then_some(Source { label, identifiers, ..Source::default() })
 }
 
 fn of_proxy(case: &Case<'_>, header: &str) -> Option<Source> {
     let label = format!("the proxy `{}`", proxy_that_sets(case.guard.manager, header)?);
-    Some(Source { identifiers: BTreeSet::from([label.clone()]), label, names: None })
+    Some(Source { identifiers: BTreeSet::from([label.clone()]), label, ..Source::default() })
 }
 
 /// The CA that a filter chain trusts for client certificates.
@@ -297,7 +327,12 @@ fn of_certificates(chain: &Node<'_>) -> Option<Source> {
         "combined_validation_context.validation_context_sds_secret_config.name",
         "combined_validation_context.default_validation_context.trusted_ca",
     ];
-    let authority = fields.iter().find_map(|field| tls.at(field))?;
+    let Some(authority) = fields.iter().find_map(|field| tls.at(field)) else {
+        let context = tls.get("validation_context").or(tls.get("combined_validation_context"))?;
+        let source =
+            single_source("a validation context without `trusted_ca`".to_owned(), &context);
+        return Some(Source { is_unknown: true, ..source });
+    };
     let name = authority.text("filename").or(authority.value().as_str()).unwrap_or("trusted_ca");
     Some(single_source(format!("the authority `{name}`"), &authority))
 }
@@ -348,9 +383,13 @@ fn of_api_keys(filter: &Filter<'_>, config: &Node<'_>) -> Option<Source> {
     }
 
     let identifiers = names.values().flatten().cloned().collect();
-    Some(Source { label, identifiers, names: Some(names) })
+    Some(Source { label, identifiers, names: Some(names), is_unknown: false })
 }
 
 fn single_source(label: String, identifier: &Node<'_>) -> Source {
-    Source { label, identifiers: BTreeSet::from([identifier.value().to_string()]), names: None }
+    Source {
+        label,
+        identifiers: BTreeSet::from([identifier.value().to_string()]),
+        ..Source::default()
+    }
 }

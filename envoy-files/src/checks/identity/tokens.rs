@@ -10,7 +10,7 @@ use latchkey_core::config::{PathMatch, Rule};
 use super::Proof;
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
-use crate::read::{Filter, Overlap, overlap};
+use crate::read::{Filter, Overlap, Route, jwt, overlap};
 use crate::rules::OWN_LOGINS;
 
 /// Whether a provider sets or verifies the header.
@@ -24,41 +24,94 @@ pub(super) fn jwt_proves(provider: &Node<'_>, header: &str) -> bool {
     sets || reads || is_header(provider.text("forward_payload_header"))
 }
 
-/// Whether `jwt_authn` requires a token for the requests of `rule`. The first match in its own
-/// `rules` decides.
-pub(in crate::checks) fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
+/// Whether the `jwt_authn` in `filter` requires a token for the requests of `rule` on `route`.
+/// `route` is `None` if the document shows none.
+pub(in crate::checks) fn jwt_required(
+    filter: &Filter<'_>,
+    route: Option<&Route<'_>>,
+    rule: &Rule,
+) -> Proof {
+    let Some(config) = filter.config() else { return Proof::Unknown };
+    if let Some(proof) = route.and_then(|route| required_by_route(&config, filter, route)) {
+        return proof;
+    }
+    if route.is_none() && config.get("requirement_map").is_some() {
+        return Proof::Unknown;
+    }
+
     let weakest =
-        rule.matches.paths.iter().map(|path| jwt_required_at(config, rule, Some(path))).min();
-    weakest.unwrap_or_else(|| jwt_required_at(config, rule, None))
+        rule.matches.paths.iter().map(|path| jwt_required_at(&config, rule, Some(path))).min();
+    weakest.unwrap_or_else(|| jwt_required_at(&config, rule, None))
 }
 
-/// [`jwt_required`] for one path of the rule. `path` is `None` for a rule without paths. The result
-/// is `Unknown` if only some requests need a token, or if other settings decide.
+/// Whether `jwt_authn` replaces a caller's `header` on `route`, however the path is spelled. Envoy
+/// 1.36 leaves the header as it is if no requirement applies.
+pub(super) fn jwt_overwrites(
+    filter: &Filter<'_>,
+    route: &Route<'_>,
+    rule: &Rule,
+    header: &str,
+) -> bool {
+    let Some(config) = filter.config() else { return false };
+    let required = required_by_route(&config, filter, route)
+        .unwrap_or_else(|| jwt_required_at(&config, rule, None));
+    let providers = config.entries("providers");
+    required == Proof::Proven && providers.iter().all(|(_, provider)| jwt_proves(provider, header))
+}
+
+/// `None` if the route names no requirement, so that the filter's own `rules` decide.
+fn required_by_route(config: &Node<'_>, filter: &Filter<'_>, route: &Route<'_>) -> Option<Proof> {
+    let own = route.settings_for(filter)?;
+    if own.is_true("disabled") {
+        return Some(Proof::None);
+    }
+    own.get("requirement_name").map(|_| required_by(config, &own))
+}
+
+/// [`jwt_required`] for one path of the rule. `path` is `None` for any path. The first match in the
+/// filter's own `rules` decides, so the result is `Unknown` if only some requests need a token.
 fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> Proof {
-    let mut is_always_required = true;
+    // What each entry asks of the requests that it matches.
+    let mut proofs = Vec::new();
+    let mut matches_all = false;
     for jwt_rule in config.items("rules") {
         let overlap = overlap(&jwt_rule, rule, path);
-        let requires_token =
-            jwt_rule.get("requires").is_some() || jwt_rule.get("requirement_name").is_some();
-        // How many of the rule's requests this entry matches. One that matches all ends the search.
-        match overlap {
-            Overlap::None => {}
-            Overlap::Some => is_always_required &= requires_token,
-            Overlap::All if is_always_required && requires_token => return Proof::Proven,
-            Overlap::All => return if requires_token { Proof::Unknown } else { Proof::None },
+        if overlap != Overlap::None {
+            proofs.push(required_by(config, &jwt_rule));
+        }
+        if overlap == Overlap::All {
+            matches_all = true;
+            break;
         }
     }
-
-    // No entry matches all requests. Some may still need a token, by an entry or by these fields.
-    let elsewhere = ["requirement_map", "filter_state_rules"];
-    let touches = |jwt_rule: &Node<'_>| overlap(jwt_rule, rule, path) != Overlap::None;
-    if elsewhere.iter().any(|field| config.get(field).is_some())
-        || config.items("rules").iter().any(touches)
-    {
-        Proof::Unknown
-    } else {
-        Proof::None
+    if !matches_all {
+        let has_state_rules = config.get("filter_state_rules").is_some();
+        proofs.push(if has_state_rules { Proof::Unknown } else { Proof::None });
     }
+
+    let first = proofs.first().copied().unwrap_or(Proof::None);
+    if proofs.iter().all(|proof| *proof == first) { first } else { Proof::Unknown }
+}
+
+/// Whether `holder`, an entry of `rules` or a route's settings, requires a token.
+fn required_by<'a>(config: &Node<'a>, holder: &Node<'a>) -> Proof {
+    let requirement = holder.get("requires").or_else(|| jwt::named_requirement(config, holder));
+    requirement.map_or(Proof::None, |requirement| needs_token(&requirement))
+}
+
+/// An optional token gives `Unknown`, and an empty requirement lets everybody in.
+fn needs_token(requirement: &Node<'_>) -> Proof {
+    let has = |fields: [&str; 2]| fields.iter().any(|field| requirement.get(field).is_some());
+    if has(["provider_name", "provider_and_audiences"]) {
+        return Proof::Proven;
+    }
+    if has(["allow_missing", "allow_missing_or_failed"]) {
+        return Proof::Unknown;
+    }
+
+    let of_any = requirement.items("requires_any.requirements").iter().map(needs_token).min();
+    let of_all = requirement.items("requires_all.requirements").iter().map(needs_token).max();
+    of_any.or(of_all).unwrap_or(Proof::None)
 }
 
 /// A `jwt_authn` whose rules leave out the requests of a rule, as the parts of a finding: the
@@ -87,6 +140,11 @@ fn uncovered_by(
 ) -> Option<Uncovered> {
     let (provider, _) =
         config.entries("providers").into_iter().find(|(_, candidate)| fits(candidate))?;
+
+    // Routes choose among these requirements, so `rules` is not the place to mend.
+    if config.get("requirement_map").is_some() {
+        return None;
+    }
 
     let mut paths = rule.matches.paths.iter();
     let open = paths.find(|path| jwt_required_at(config, rule, Some(path)) == Proof::None)?;

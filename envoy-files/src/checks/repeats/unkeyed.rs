@@ -1,4 +1,4 @@
-//! Judges Envoy's retries of requests without a key. `envoy-config` keeps them if they are safe,
+//! Judges Envoy's retries of requests without a key. `envoy-config` says whether they are safe,
 //! and `latchkey check` reports a rule that keeps unsafe ones.
 //!
 //! Enforcing a rule turns Envoy's retries off, also for requests that pass without a key, unless
@@ -70,11 +70,13 @@ impl<'a> Retries<'a> {
         routes.map_or(Self::UnknownRoutes, |routes| Self::of(gateway, routes))
     }
 
-    /// A note that asks the user to choose `unkeyed_retries`. `None` if keeping the retries is
-    /// safe.
+    /// A note that asks the user to choose `unkeyed_retries`. `None` if no retries are at stake.
     pub(crate) fn choice_for(&self, rule: &Rule) -> Option<String> {
         let why = match self {
-            Self::Nothing | Self::Unsent => return None,
+            Self::Nothing => return None,
+            Self::Unsent => {
+                "that is the default, although your policy repeats only unsent requests"
+            }
             Self::Sent(_) => "your policy can send a request twice",
             Self::Unknown => "a cluster outside this file may send a request twice",
             Self::UnknownRoutes => "a route outside these files may send a request twice",

@@ -166,6 +166,7 @@ fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings
 /// *detached*: the filter sends their requests upstream itself.
 fn check_existing(target: &Target<'_>, plan: &mut Plan) {
     check_stale_route(target, plan);
+    check_certificates(target, plan);
 
     // `--into` generates nothing for a setup by hand, or without a bootstrap.
     if manager::is_hand_written(target) || target.gateway.bootstrap.is_none() {
@@ -231,6 +232,25 @@ fn refuse_in_files(obstacles: Vec<Obstacle>, target: &Target<'_>, plan: &mut Pla
     for obstacle in obstacles {
         obstacle.refuse(target, plan);
     }
+}
+
+/// Adds a refusal to `plan` if a later route could let a client forge its certificate's name.
+fn check_certificates(target: &Target<'_>, plan: &mut Plan) {
+    let mut detached = target.config.rules.iter().filter(|rule| rule.execute != Execute::Attached);
+    let Some(rule) = detached.find(|rule| target.needs_client_connection(rule)) else { return };
+
+    let what = format!(
+        "if a later route sets a header from the client's certificate, the rule `{}` sends the \
+         client's own value instead",
+        rule.name
+    );
+    let instead = format!(
+        "{}. `latchkey envoy-config` chooses that mode if you run it again. If no route will ever \
+         read a certificate, write `\"mode\": \"detached\"`",
+        obstacles::ATTACHED
+    );
+    let place = target.place(&target.manager.chain.path_of("transport_socket"));
+    plan.refuse(Lint::ExecutionDiffers, place, &what, &instead);
 }
 
 /// Adds a refusal to `plan` if a filter may make Envoy choose another route than the one that

@@ -19,14 +19,16 @@ mod question;
 mod scope;
 mod shared_routes;
 
+use std::collections::BTreeSet;
+
 use self::mode::Way;
-pub(super) use self::preview::NAME_THE_SETTER;
 use self::preview::Preview;
 pub(super) use self::question::Question;
 use self::scope::Scope;
 use super::platform::{Platform, Stage};
 use super::site::{Running, Site};
 use super::surroundings::first_execute_cluster;
+use crate::checks::{headers_to_remove, is_removed_early};
 use crate::read::Gateway;
 use crate::rules::{execute_cluster, is_direct};
 use crate::{Document, Findings, InputError};
@@ -85,6 +87,7 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     };
     site.starts_v8 = gateway.minor_version() < STARTS_V8_ANY_TIME;
     site.running = running(&gateway);
+    site.removed_headers = removed_headers(question, &scope);
 
     let [best, other] = mode::ways(question, &scope, &site.running);
     let mut try_way = |way: Way| {
@@ -118,6 +121,23 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     }
     finish(question, &scope, &rules, &mut site, &mut notes)?;
     Ok(Plan { site, rules, refusals, warnings, notes })
+}
+
+/// The headers that callers must not send, under the new rules or those of the running filter.
+fn removed_headers(question: &Question<'_>, scope: &Scope<'_>) -> BTreeSet<String> {
+    let running = scope.gateway.running_configs();
+    let old_rules = || running.iter().flat_map(|config| &config.rules);
+
+    let mut headers = BTreeSet::new();
+    for manager in &scope.managers {
+        for rule in &question.config.rules {
+            headers.extend(headers_to_remove(&manager.filters, rule));
+        }
+        let still_read = old_rules().flat_map(|rule| headers_to_remove(&manager.filters, rule));
+        headers.extend(still_read.filter(|header| is_removed_early(manager, header)));
+    }
+    headers.retain(|header| !question.headers_set_by.contains_key(*header));
+    headers.into_iter().map(str::to_owned).collect()
 }
 
 /// What the Latchkey filters that already run in this Envoy need.

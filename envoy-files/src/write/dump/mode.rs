@@ -29,6 +29,10 @@ const THROUGH_LISTENER: &str = "guarded requests execute through an internal lis
                                 they survive a change of their backends. Print and apply both \
                                 stages again when you add or remove a guarded route or a listener";
 
+const ATTACHED: &str = "rules without `execute.mode` are attached, because a later route may set a \
+                        header from the client's certificate. A client that hangs up then leaves \
+                        a stuck key";
+
 /// The settings that `--for` fills in where a rule has none, such as its `execute`.
 pub(super) struct Way {
     /// One for each rule.
@@ -53,7 +57,7 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
     // The rules have been parsed before, so their text is valid JSON.
     let written: serde_json::Value = serde_json::from_str(&question.rules.text).unwrap_or_default();
     // For each rule: whether its routes have a retry policy, which requests without a key would
-    // lose. A policy that repeats only unsent requests is safe, so the rule keeps it.
+    // lose.
     let mut retries = Vec::new();
     for (index, rule) in rules.iter().enumerate() {
         let routes: Vec<_> = scope.routes(rule).into_iter().map(|(_, route)| route).collect();
@@ -74,10 +78,11 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
 fn way(question: &Question<'_>, scope: &Scope<'_>, retries: &[Retries<'_>], calls: Calls) -> Way {
     let rules = &question.config.rules;
     let wants_direct = matches!(calls, Calls::Direct { .. });
+    let is_attached = scope.managers.iter().any(|manager| manager.may_get_certificate_routes());
     let mut choices = Vec::new();
-    for (rule, retries) in rules.iter().zip(retries) {
+    for rule in rules {
         choices.push(Choice {
-            keeps_retries: matches!(retries, Retries::Unsent),
+            is_attached,
             is_direct: wants_direct && can_call_directly(question.platform, scope, rule),
             timeout_ms: longer_timeout_ms(scope, rule),
             jwt_payload: jwt_payload(scope, rule),
@@ -89,7 +94,9 @@ fn way(question: &Question<'_>, scope: &Scope<'_>, retries: &[Retries<'_>], call
         .iter()
         .zip(&choices)
         .any(|(rule, choice)| rule.has_default_execute && choice.is_direct);
-    if let Calls::Direct { why } = calls
+    if is_attached && rules.iter().any(|rule| rule.execute != Execute::Attached) {
+        notes.push(ATTACHED.to_owned());
+    } else if let Calls::Direct { why } = calls
         && have_chosen_direct
     {
         notes.push(format!("guarded requests execute directly, because {why}"));
@@ -213,11 +220,7 @@ fn longer_timeout_ms(scope: &Scope<'_>, rule: &Rule) -> Option<u64> {
 }
 
 /// The providers that can verify the tokens of the rule's requests on this route.
-pub(super) fn providers<'a>(
-    manager: &Manager<'a>,
-    route: &Route<'a>,
-    rule: &Rule,
-) -> Vec<Node<'a>> {
+fn providers<'a>(manager: &Manager<'a>, route: &Route<'a>, rule: &Rule) -> Vec<Node<'a>> {
     let running = manager.filters.iter().filter(|filter| route.runs(filter));
     let all = running.flat_map(|filter| jwt::providers(filter, rule, std::slice::from_ref(route)));
     all.map(|(_, provider)| provider).collect()

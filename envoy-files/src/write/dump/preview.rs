@@ -1,29 +1,22 @@
 //! `envoy-config --for`: adds Latchkey to a copy of the `/config_dump`, and refuses manifests that
 //! `latchkey check` would find unsafe once the filter is switched on (*stage 2*).
 
-use latchkey_core::config::Config;
 use serde_json::{Value, json};
 
-use super::mode::providers;
 use super::question::Question;
 use super::scope::{Scope, is_ours};
+use crate::checks::{EARLY, removal_of, removed_by_us};
 use crate::coverage::differences;
 use crate::finding::{Finding, Findings};
 use crate::input::{Document, InputError};
 use crate::lint::{Lint, Severity};
 use crate::node::Node;
 use crate::read::{Filter, Gateway, Manager};
-use crate::write::authentication::client_headers;
 use crate::write::choices::EXECUTE_CLUSTER;
 use crate::write::parts;
 use crate::write::platform::Platform;
 use crate::write::site::Site;
 use crate::write::surroundings::first_execute_cluster;
-
-/// The advice if the dump does not show what sets the header that names clients.
-pub(in crate::write) const NAME_THE_SETTER: &str = "--client-header-set-by with the name of what \
-    overwrites that header in every request. If nothing does, know clients by `jwt_claim` or \
-    `uri_san`";
 
 const FILTER: &str = "latchkey";
 
@@ -38,12 +31,16 @@ const FIXED: [Lint; 6] = [
     Lint::InternalListenersOff,
 ];
 
-/// Warnings that no part of the manifests can fix.
-const SHOWN: [Lint; 5] = [
+/// Warnings and notes that no part of the manifests can fix.
+const SHOWN: [Lint; 9] = [
     Lint::AttachedTimeoutMissing,
+    Lint::AuthenticationMissing,
     Lint::ClientMayBeGateway,
+    Lint::ClientUnproven,
+    Lint::ClientsMayCollide,
     Lint::ClusterUpdateCuts,
     Lint::ProxyContinue,
+    Lint::RoutingHeaderIgnored,
     Lint::ScriptMayChangePath,
 ];
 
@@ -70,22 +67,19 @@ pub(super) fn judge(
     let execute_cluster = first_execute_cluster(&config);
     let is_sidecar = question.platform == Platform::IstioSidecar;
     add_filters(&mut copy, scope, rules, execute_cluster.is_some() && !is_sidecar)?;
+    protect_headers(&mut copy, question, scope, site);
     if let Some(cluster) = execute_cluster {
         add_listener(&mut copy, scope, site, cluster)?;
     }
 
     let copy = Document { name: question.dump.name.clone(), text: copy.to_string() };
-    let is_trusted = question.trusts_client_header || tokens_set_headers(scope, &config);
     let mut refusals = Findings::default();
     let mut warnings = Findings::default();
     for Finding { lint, place, what, instead, .. } in crate::check(None, Some(&copy))?.all() {
         // A sidecar's stage 1 gives the cluster an address.
         let is_fixed = FIXED.contains(lint) || *lint == Lint::DirectWithoutAddress && is_sidecar;
         let place = scope.gateway.place(&place.path, place.listener.as_deref());
-        if *lint == Lint::ClientUnproven && !is_trusted {
-            let what = format!("{what}, and the dump does not show what sets that header");
-            refusals.add(Lint::ClientForgeable, place, what, NAME_THE_SETTER);
-        } else if *lint == Lint::ClientCertificateOptional && is_sidecar {
+        if *lint == Lint::ClientCertificateOptional && is_sidecar {
             refusals.add(
                 *lint,
                 place,
@@ -103,27 +97,21 @@ pub(super) fn judge(
     Ok(Preview { refusals, warnings, differences })
 }
 
-/// Whether each guarded route verifies a token, and sets the rule's headers from its claims.
-fn tokens_set_headers(scope: &Scope<'_>, config: &Config) -> bool {
-    let sets = |provider: &Node<'_>, header: &str| {
-        let mut claims = provider.items("claim_to_headers").into_iter();
-        claims.any(|claim| {
-            claim.text("header_name").is_some_and(|name| name.eq_ignore_ascii_case(header))
-        })
-    };
+/// Removes the headers that name clients, or names their proxy, in place of earlier manifests.
+fn protect_headers(copy: &mut Value, question: &Question<'_>, scope: &Scope<'_>, site: &Site) {
+    for manager in &scope.managers {
+        let mut extensions: Vec<Value> =
+            site.removed_headers.iter().map(|header| removal_of(header)).collect();
+        let present = manager.node.items(EARLY).into_iter();
+        let of_user = present.filter(|extension| removed_by_us(extension).is_none());
+        extensions.extend(of_user.map(|extension| extension.value().clone()));
+        change(copy, &manager.node, |copied| copied[EARLY] = extensions.into());
 
-    for rule in &config.rules {
-        for (manager, route) in scope.routes(rule) {
-            let providers = providers(manager, &route, rule);
-            let is_set = |header| {
-                !providers.is_empty() && providers.iter().all(|provider| sets(provider, header))
-            };
-            if !client_headers(rule).all(is_set) {
-                return false;
-            }
-        }
+        change(copy, &manager.listener, |copied| {
+            copied["metadata"]["filter_metadata"]["latchkey"]["headers_set_by"] =
+                json!(question.headers_set_by);
+        });
     }
-    true
 }
 
 /// Makes Latchkey the last filter before the router, and takes out an earlier installation. With

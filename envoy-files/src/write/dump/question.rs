@@ -1,5 +1,7 @@
 //! The options of `envoy-config --for` that decide how a `/config_dump` is read, as a `Question`.
 
+use std::collections::BTreeMap;
+
 use latchkey_core::config::Config;
 
 use crate::input::{Document, InputError};
@@ -13,8 +15,8 @@ pub(in crate::write) struct Question<'a> {
     pub(in crate::write) target: Option<&'a Target>,
     pub(in crate::write) rules: &'a Document,
     pub(in crate::write) config: &'a Config,
-    /// Whether the user has said what sets the header that names clients.
-    pub(in crate::write) trusts_client_header: bool,
+    /// The proxy that the user has named, for each header that names clients.
+    pub(in crate::write) headers_set_by: &'a BTreeMap<String, String>,
     /// The only stage to print.
     pub(in crate::write) stage: Option<Stage>,
     /// Istio's name for the cluster of the servers.

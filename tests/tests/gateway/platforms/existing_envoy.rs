@@ -14,9 +14,10 @@ const ROUTES: &str =
 
 /// Each accepted file starts two Envoys, so all cases run only at full size. `envoy-files/tests/files/` checks what
 /// `--into` writes, and these cases show that Envoy agrees.
-const USUAL_CASES: [&str; 11] = [
+const USUAL_CASES: [&str; 12] = [
     "refused/",
     "filters/ext_authz",
+    "filters/token_for_one_prefix",
     "layouts/anchors",
     "layouts/attached",
     "layouts/newcomer",

@@ -1,0 +1,173 @@
+//! `latchkey check`: finds a header that chooses among the services of a rule, and that the rule
+//! does not compare.
+//!
+//! Suppose that `x-brand` chooses the cluster, and one client sends both brands the same key and
+//! body. The second brand's request never runs, and gets the first brand's response.
+
+use latchkey_core::config::Rule;
+use serde_json::Value;
+
+use crate::checks::{Case, Findings, Lint};
+use crate::node::Node;
+use crate::read::{Input, Route};
+use crate::write::client_headers;
+
+/// Each fingerprint has these headers, and the pseudo-headers such as `:path`.
+const ALWAYS_COMPARED: [&str; 2] = ["host", "content-type"];
+
+/// The namespace of metadata that chooses a subset of a cluster's hosts.
+const SUBSETS: &str = "envoy.lb";
+
+/// Where `header_to_metadata` stores a value, unless its rule names a namespace.
+const HEADER_METADATA: &str = "envoy.filters.http.header_to_metadata";
+
+/// A setting that chooses a service by a header.
+struct Selector<'a> {
+    /// As in `fingerprint.headers`: in lower case, or `cookie:NAME`.
+    header: String,
+    setting: Node<'a>,
+}
+
+impl<'a> Selector<'a> {
+    /// The header that `field` of `owner` names.
+    fn header(owner: &Node<'a>, field: &str) -> Option<Self> {
+        Some(Self { header: owner.text(field)?.to_ascii_lowercase(), setting: owner.at(field)? })
+    }
+
+    /// The cookie that `field` of `owner` names.
+    fn cookie(owner: &Node<'a>, field: &str) -> Option<Self> {
+        Some(Self { header: format!("cookie:{}", owner.text(field)?), setting: owner.at(field)? })
+    }
+}
+
+pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let mut routes = case.routes(rule);
+    routes.retain(Route::forwards);
+
+    let mut reported = Vec::new();
+    for route in &routes {
+        for Selector { header, setting } in selectors(case, route, &routes) {
+            if is_compared(rule, &header) || reported.contains(&header) {
+                continue;
+            }
+
+            let what = format!(
+                "`{header}` chooses the service, and the rule `{}` does not compare it",
+                rule.name
+            );
+            let instead = format!(
+                "`{header}` in the rule's `fingerprint.headers`, if these services have their own \
+                 data. No change for a canary"
+            );
+            found.add(Lint::RoutingHeaderIgnored, case.place(setting.path()), what, instead);
+            reported.push(header);
+        }
+
+        let plugins = ["route.cluster_specifier_plugin", "route.inline_cluster_specifier_plugin"];
+        if let Some(plugin) = plugins.iter().find_map(|field| route.node.at(field)) {
+            let what = "a plugin chooses the cluster, and it is unknown which headers it reads";
+            let instead = "these headers in the rule's `fingerprint.headers`";
+            found.add(Lint::NotJudged, case.place(plugin.path()), what, instead);
+        }
+    }
+}
+
+/// The headers that lead a request to `route` instead of another service among `routes`, and those
+/// by which `route` itself chooses.
+fn selectors<'a>(case: &Case<'a>, route: &Route<'a>, routes: &[Route<'a>]) -> Vec<Selector<'a>> {
+    let mut all = Vec::new();
+    let mut others = routes.iter().filter(|other| destination(other) != destination(route));
+
+    if others.clone().any(|other| other.host.path() != route.host.path()) {
+        all.extend(Selector::header(&route.config, "vhost_header"));
+    }
+    if others.any(|other| other.host.path() == route.host.path()) {
+        for condition in route.node.items("match.headers") {
+            all.extend(Selector::header(&condition, "name"));
+        }
+        for condition in route.node.items("match.cookies") {
+            all.extend(Selector::cookie(&condition, "name"));
+        }
+        for (input, _) in route.inputs() {
+            if let Input::Metadata(namespace) = input {
+                all.extend(copied_to_metadata(case, route, &namespace));
+            }
+        }
+    }
+
+    let fields = [
+        "route.cluster_header",
+        "route.weighted_clusters.header_name",
+        "route.host_rewrite_header",
+    ];
+    all.extend(fields.iter().filter_map(|field| Selector::header(&route.node, field)));
+    for weighted in route.node.items("route.weighted_clusters.clusters") {
+        all.extend(Selector::header(&weighted, "cluster_header"));
+    }
+    if route.node.is_true("route.weighted_clusters.use_hash_policy") {
+        for policy in route.node.items("route.hash_policy") {
+            all.extend(Selector::header(&policy, "header.header_name"));
+            all.extend(Selector::cookie(&policy, "cookie.name"));
+        }
+    }
+
+    let clusters = case.gateway.clusters_of(route);
+    if clusters.iter().any(|cluster| cluster.get("lb_subset_config").is_some()) {
+        all.extend(copied_to_metadata(case, route, SUBSETS));
+    }
+    all
+}
+
+/// The settings that say which service gets a route's requests.
+fn destination<'a>(route: &Route<'a>) -> [Option<&'a Value>; 5] {
+    let fields = [
+        "cluster",
+        "cluster_header",
+        "weighted_clusters",
+        "metadata_match",
+        "host_rewrite_literal",
+    ];
+    fields.map(|field| route.node.get("route")?.get(field).map(|setting| setting.value()))
+}
+
+/// The headers that `header_to_metadata` copies into this `namespace` of metadata.
+fn copied_to_metadata<'a>(
+    case: &Case<'a>,
+    route: &Route<'a>,
+    namespace: &str,
+) -> Vec<Selector<'a>> {
+    let filters = case.guard.manager.filters.iter().filter(|filter| route.runs(filter));
+    let configs = filters.flat_map(|filter| filter.configs_on(std::slice::from_ref(route)));
+
+    let mut all = Vec::new();
+    for copy in configs.flat_map(|config| config.items_if_list("request_rules")) {
+        let Some(target) = copy.get("on_header_present") else { continue };
+        if target.text("metadata_namespace").unwrap_or(HEADER_METADATA) == namespace {
+            all.extend(Selector::header(&copy, "header"));
+            all.extend(Selector::cookie(&copy, "cookie"));
+        }
+    }
+    all
+}
+
+/// Whether two requests with different values in `header` never get each other's response.
+fn is_compared(rule: &Rule, header: &str) -> bool {
+    // Only the first fingerprint has the rule's current settings.
+    let mut listed = rule.fingerprints.iter().take(1).flat_map(|recipe| &recipe.headers);
+    let is_cookie = header.starts_with("cookie:");
+    let has_defaults = !rule.is_for_events() && !rule.key.is_session;
+
+    header.starts_with(':')
+        || ALWAYS_COMPARED.contains(&header)
+        || header.ends_with("idempotency-key")
+        || client_headers(rule).any(|name| name == header)
+        || listed.any(|name| name == header || (is_cookie && name == "cookie"))
+        || (has_defaults && !is_cookie && is_compared_by_default(header))
+}
+
+/// Whether the header is a precondition, or chooses an account.
+fn is_compared_by_default(name: &str) -> bool {
+    let stem = name.strip_suffix("-id").unwrap_or(name);
+    let accounts = ["account", "tenant", "organization", "on-behalf-of"];
+    name.starts_with("if-") || name == "sudo" || accounts.iter().any(|end| stem.ends_with(end))
+}
