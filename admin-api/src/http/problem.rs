@@ -8,7 +8,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use latchkey_api::Named as _;
-use latchkey_api::problem::{Code, NO_SUCH_PAGE, Problem, UNUSABLE_TOKEN};
+use latchkey_api::problem::{Code, NO_SUCH_PAGE, Problem, UNUSABLE_TOKEN, WRONG_ENCODING};
 use latchkey_state::StoreError;
 use utoipa::IntoResponses;
 use utoipa::openapi::{ContentBuilder, Ref, RefOr, ResponseBuilder};
@@ -39,6 +39,10 @@ impl ApiError {
 
     pub(crate) fn unprocessable(detail: impl Into<String>) -> Self {
         Self::new(Code::Unprocessable, detail)
+    }
+
+    pub(crate) fn wrong_encoding(detail: impl Into<String>) -> Self {
+        Self { subcode: Some(WRONG_ENCODING), ..Self::unprocessable(detail) }
     }
 
     pub(crate) fn no_credentials() -> Self {

@@ -114,7 +114,7 @@ async fn planned<T: Send + 'static>(
     let (mut plan, turn, lane) = planning
         .await
         .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
-        .map_err(ApiError::unprocessable)?;
+        .map_err(upload::rejected)?;
 
     drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
     let finishing = tokio::task::spawn_blocking(move || (finish(plan), turn, lane));

@@ -110,9 +110,10 @@ impl Uploads {
         base64: String,
         choices: &SettleChoices,
     ) -> ApiResult<(Vec<u8>, Lane)> {
+        let encoding = file::encoding::chosen(&choices.encoding).map_err(rejected)?;
         let base64 = Bytes::from(base64);
         let permit = wait_for(&self.small_lanes).await?;
-        let records_of_small_lane = match reader::read(base64.clone(), SMALL).await {
+        let records_of_small_lane = match reader::read(base64.clone(), encoding, SMALL).await {
             Ok(records) => {
                 // Each line can get its own copy of the templates.
                 let templates_bytes = serde_json::to_string(choices).map_or(0, |json| json.len());
@@ -134,7 +135,7 @@ impl Uploads {
         let permit = wait_for(&self.large_lane).await?;
         let records = match records_of_small_lane {
             Some(records) => records,
-            None => reader::read(base64, LARGE).await.map_err(not_read)?,
+            None => reader::read(base64, encoding, LARGE).await.map_err(not_read)?,
         };
         Ok((records, Lane { permit, large_lane: None, file_bytes: 0 }))
     }
@@ -186,6 +187,15 @@ async fn wait_for(permits: &Arc<Semaphore>) -> ApiResult<OwnedSemaphorePermit> {
             let why = "The server is busy with other files. Nothing was changed. Try again later.";
             Err(ApiError::new(Code::Overloaded, why))
         }
+    }
+}
+
+/// The error for a file, or for choices, that the operator must correct.
+pub(super) fn rejected(why: String) -> ApiError {
+    if file::encoding::is_cause_of(&why) {
+        ApiError::wrong_encoding(why)
+    } else {
+        ApiError::unprocessable(why)
     }
 }
 

@@ -11,6 +11,9 @@ pub const NO_SUCH_PAGE: &str = "no-such-page";
 /// The subcode for a token that the server knows, but cannot use. The detail says why, and what to do.
 pub const UNUSABLE_TOKEN: &str = "unusable-token";
 
+/// The subcode for a settlement's file that needs another `encoding`.
+pub const WRONG_ENCODING: &str = "wrong-encoding";
+
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -26,7 +29,7 @@ pub struct Problem {
     /// The code. Use it in programs.
     #[cfg_attr(feature = "openapi", schema(value_type = Code))]
     pub code: Open<Code>,
-    /// A finer code. `no-such-page` means that the server has no such path, and `unusable-token` that it knows the token but cannot use it. Expect further values.
+    /// A finer code. `no-such-page` means that the server has no such path, `unusable-token` that it knows the token but cannot use it, and `wrong-encoding` that a settlement's file needs another `encoding`. Expect further values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subcode: Option<String>,
     /// The request's id. The server's logs have it too.

@@ -90,6 +90,10 @@ pub struct SettleChoices {
     /// visible sheet names is not changed.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub sheet: String,
+    /// The encoding of a CSV file without a byte order mark: a WHATWG label such as `windows-1252`.
+    /// Empty for UTF-8. The server rejects a file with an invalid byte in a cell that decides.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub encoding: String,
     /// More columns for the result. The server keeps only these, and those that other choices name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keep_columns: Vec<String>,

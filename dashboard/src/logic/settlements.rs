@@ -42,6 +42,29 @@ pub const NAMES: [(MatchBy, &str); 3] = [
     (MatchBy::Key, "The client's key"),
 ];
 
+/// The encoding of a CSV file, unless it has a byte order mark or you choose another.
+pub const DEFAULT_ENCODING: &str = "utf-8";
+
+/// The encodings to choose from: each one's WHATWG label, and its name for people.
+pub const ENCODINGS: [(&str, &str); 16] = [
+    (DEFAULT_ENCODING, "UTF-8"),
+    ("windows-1252", "Western European (windows-1252)"),
+    ("windows-1250", "Central European (windows-1250)"),
+    ("windows-1251", "Cyrillic (windows-1251)"),
+    ("windows-1253", "Greek (windows-1253)"),
+    ("windows-1254", "Turkish (windows-1254)"),
+    ("windows-1255", "Hebrew (windows-1255)"),
+    ("windows-1256", "Arabic (windows-1256)"),
+    ("windows-1257", "Baltic (windows-1257)"),
+    ("windows-874", "Thai (windows-874)"),
+    ("shift_jis", "Japanese (shift_jis)"),
+    ("gbk", "Simplified Chinese (gbk)"),
+    ("big5", "Traditional Chinese (big5)"),
+    ("euc-kr", "Korean (euc-kr)"),
+    ("utf-16le", "UTF-16LE"),
+    ("utf-16be", "UTF-16BE"),
+];
+
 const UNDECIDED: &str = "Choose\u{2026}";
 const PAID: &str = "Paid";
 const UNPAID: &str = "Not paid";

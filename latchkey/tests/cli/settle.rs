@@ -61,6 +61,27 @@ fn a_file_settles_keys_and_comes_back_with_their_results() {
 }
 
 #[test]
+fn a_file_in_another_encoding_settles_once_the_encoding_is_named() {
+    let world = World::start();
+    world.hold("order-1");
+    let (file, output) = (world.home.path("provider.csv"), world.home.path("result.csv"));
+    std::fs::write(&file, b"order;status;payer\n1;best\xe4tigt;Ren\xe9\n").unwrap();
+    let mut settle = vec!["keys", "settle", file.to_str().unwrap(), "--key", "order-{order}"];
+    settle.extend(["--paid", "bestätigt", "--output", output.to_str().unwrap()]);
+    settle.extend(WHY);
+
+    let stopped = world.run(&settle).code(2);
+    assert!(stopped.err.contains("Line 2 ") && stopped.err.contains("--encoding"), "{stopped:?}");
+    let unknown = world.run(&[&settle[..], &["--encoding", "ansi"]].concat()).code(2);
+    assert!(unknown.err.contains("Unknown encoding"), "{unknown:?}");
+
+    let done = world.run(&[&settle[..], &["--encoding", "windows-1252"]].concat()).ok();
+    assert!(done.err.contains("--column 'status' --encoding windows-1252"), "{done:?}");
+    let result = std::fs::read_to_string(&output).unwrap();
+    assert!(result.contains("1;bestätigt;René;resolved"), "{result}");
+}
+
+#[test]
 fn two_payments_for_one_order_fail_the_command_even_if_other_keys_settle() {
     let world = World::start();
     (1..=2).for_each(|number| world.hold(&format!("order-{number}")));

@@ -45,14 +45,14 @@ async fn hold_all(act: &Act<'_>, keys: usize) -> anyhow::Result<()> {
 }
 
 /// Gives the field a file. The dialog for it is outside of the page, where no event reaches it.
-async fn choose_file(seat: &Seat, text: &str) -> anyhow::Result<()> {
+async fn choose_file(seat: &Seat, content: impl AsRef<[u8]>) -> anyhow::Result<()> {
     seat.sees("#settle-file").await?;
     let choose = format!(
         "{{ const files = new DataTransfer(), field = document.querySelector('#settle-file');
-            files.items.add(new File([{}], 'provider.csv'));
+            files.items.add(new File([new Uint8Array({})], 'provider.csv'));
             field.files = files.files;
             field.dispatchEvent(new Event('change', {{ bubbles: true }})) }}",
-        json!(text)
+        json!(content.as_ref())
     );
     seat.evaluate(&choose).await.map(drop)
 }
@@ -165,6 +165,27 @@ async fn many_keys_of_three_clients_are_settled_from_one_file_across_a_restart()
         is_readable(&anna, "audit-grouped").await?;
         anna.goto(&format!("{}/audit?subject=17", visit.url)).await?;
         anna.sees_named("#audit a", "order-17").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unreadable_cell_leads_to_the_choice_of_an_encoding() {
+    prove(&[], async |act, visit| {
+        visit.hold(act, Client::Acme, "payments", "order-1").await?;
+        let anna = visit.sign_in(act, "operator", "/settle").await?;
+        choose_file(&anna, b"order,status\n1,best\xe4tigt\n").await?;
+        anna.sees("select[aria-label=Encoding]").await?;
+        let error = anna.text("[role=alert]").await?;
+        ensure!(error.contains("Line 2 "), "{error}");
+        is_readable(&anna, "settle-encoding").await?;
+
+        anna.choose("select[aria-label=Encoding]", "windows-1252").await?;
+        anna.choose("select[data-value='bestätigt']", "Paid").await?;
+        anna.sees("#settle-choices[aria-busy=false]").await?;
+        show_table(&anna, "Settle 1 key").await?;
+        confirm(&anna, "Settle 1 key").await?;
+        anna.sees_named(".settled", "1 resolved.").await
     })
     .await;
 }

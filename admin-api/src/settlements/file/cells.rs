@@ -30,9 +30,9 @@ pub(crate) const RECORDS_BYTES_MAX: usize = TABLE_BYTES_MAX / 2;
 /// Longer names of sheets and longer refusals are cut off, in characters. Both can quote the file.
 const MESSAGE_MAX: usize = 400;
 
-/// How the records begin. Change the number when the records change: on macOS, a running server
-/// starts the new program as its reader after an upgrade.
-const FORMAT: &[u8] = b"latchkey cells 1\n";
+/// How the records begin. Change the number when the records or their meaning change: on macOS, a
+/// running server starts the new program as its reader after an upgrade.
+const FORMAT: &[u8] = b"latchkey cells 2\n";
 
 /// A sheet begins. The text is its name.
 const SHEET: u8 = b'S';

@@ -9,9 +9,11 @@ use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 
 use data_encoding::BASE64;
+use encoding_rs::Encoding;
 use latchkey_api::settlements::FILE_BYTES_MAX;
 
 mod cells;
+pub(crate) mod encoding;
 mod excel;
 pub(crate) mod number;
 mod ods;
@@ -57,6 +59,8 @@ pub(crate) struct Sheet {
 /// zone.
 pub(crate) struct Table {
     pub(crate) columns: Vec<String>,
+    /// The number of the header's line. It is 0 if the file has no header.
+    header_line: usize,
     pub(crate) lines: Vec<Line>,
     pub(crate) separator: char,
     /// The name of their sheet, if the file is a workbook.
@@ -69,11 +73,17 @@ pub(crate) struct Table {
 
 /// Writes the cells of a file in Base64 as records, or why the file cannot be read. It fails only
 /// if `output` does, or if memory runs out. A server calls it only in [a reader](reader).
-pub(crate) fn write_cells(base64: Vec<u8>, output: &mut dyn Write) -> Result<(), String> {
+///
+/// `encoding` is the operator's choice for a CSV file.
+pub(crate) fn write_cells(
+    base64: Vec<u8>,
+    encoding: Option<&'static Encoding>,
+    output: &mut dyn Write,
+) -> Result<(), String> {
     let mut writer = CellWriter::new(output)?;
     let bytes = decode(&base64);
     drop(base64);
-    match bytes.and_then(|bytes| read_any_format(&bytes, &mut writer)) {
+    match bytes.and_then(|bytes| read_any_format(&bytes, encoding, &mut writer)) {
         Err(why) if is_out_of_memory(&why) => Err(why),
         result => writer.finish(result),
     }
@@ -93,7 +103,11 @@ fn decode(base64: &[u8]) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, String> {
+fn read_any_format(
+    bytes: &[u8],
+    encoding: Option<&'static Encoding>,
+    writer: &mut CellWriter<'_>,
+) -> Result<Format, String> {
     if bytes.starts_with(excel::XLS_START) {
         excel::read_xls(bytes, writer)?;
     } else if bytes.starts_with(zip::ENTRY) {
@@ -110,7 +124,7 @@ fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, 
             excel::read_xlsx(bytes, writer)?;
         }
     } else {
-        return Ok(Format::Text { separator: text::read(bytes, writer)? });
+        return Ok(Format::Text { separator: text::read(bytes, encoding, writer)? });
     }
     Ok(Format::Workbook)
 }
@@ -134,12 +148,14 @@ pub(crate) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
         }
     };
 
-    let columns = names(take_header(&mut lines));
+    let Line { number: header_line, cells } = take_header(&mut lines);
+    let columns = names(cells);
     if lines.is_empty() {
         return Err("The file has no lines to settle. Check that the export is complete.".into());
     }
 
-    let mut table = Table { columns, lines, separator, sheet, other_sheets: sheets, note: None };
+    let mut table =
+        Table { columns, header_line, lines, separator, sheet, other_sheets: sheets, note: None };
     if !table.other_sheets.is_empty() {
         table.note = Some(format!(
             "Only the sheet {name:?} was read. A key that another sheet names does not change."
@@ -188,13 +204,16 @@ fn too_large(why: &str) -> String {
     format!("The file {why}. Remove what you do not need, or split it.")
 }
 
-/// Removes the header and the title above it from `lines`, and returns the header's cells. These
-/// are all empty if the file has no header.
-fn take_header(lines: &mut Vec<Line>) -> Vec<String> {
-    let Some(index) = find_header(lines) else { return vec![String::new(); width(lines)] };
-    let header = lines.drain(..=index).next_back().map(|line| line.cells).unwrap_or_default();
+/// Removes the header and the title above it from `lines`, and returns the header. Its cells are
+/// all empty if the file has no header.
+fn take_header(lines: &mut Vec<Line>) -> Line {
+    let Some(index) = find_header(lines) else {
+        return Line { number: 0, cells: vec![String::new(); width(lines)] };
+    };
+    let header = lines.remove(index);
+    lines.drain(..index);
     // Exports of several pages repeat it.
-    lines.retain(|line| line.cells != header);
+    lines.retain(|line| line.cells != header.cells);
     header
 }
 
@@ -266,9 +285,29 @@ pub(crate) fn plain(text: &str) -> String {
 impl Table {
     /// The index of the column with this name.
     pub(crate) fn column(&self, name: &str) -> Result<usize, String> {
-        self.columns.iter().position(|column| plain(column) == plain(name)).ok_or_else(|| {
-            format!("The file has no column {name:?}. Use one of: {}.", self.columns.join(", "))
-        })
+        if let Some(column) = self.columns.iter().position(|column| plain(column) == plain(name)) {
+            self.check_header(column)?;
+            return Ok(column);
+        }
+
+        // An unreadable name may be the wanted one.
+        for column in 0..self.columns.len() {
+            self.check_header(column)?;
+        }
+        Err(format!("The file has no column {name:?}. Use one of: {}.", self.columns.join(", ")))
+    }
+
+    /// Fails if the name of this column of a CSV file has an invalid byte.
+    pub(crate) fn check_header(&self, column: usize) -> Result<(), String> {
+        let name = &self.columns[column];
+        if !self.is_workbook() && encoding::is_unreadable(name) {
+            return Err(encoding::unreadable_cell(self.header_line, name));
+        }
+        Ok(())
+    }
+
+    pub(crate) const fn is_workbook(&self) -> bool {
+        self.sheet.is_some()
     }
 }
 

@@ -54,6 +54,11 @@ impl Template {
         Ok(Self { slots, end: before + rest })
     }
 
+    /// The column of each slot.
+    pub(crate) fn columns(&self) -> impl Iterator<Item = usize> {
+        self.slots.iter().map(|(_, slot)| slot.column)
+    }
+
     /// The text for `line`. `write` gets the index of each slot and its cell, and returns the text
     /// to insert, for example with escapes.
     pub(crate) fn fill_with(

@@ -1,13 +1,13 @@
-//! Reads the cells of an uploaded CSV file, in any common encoding and with any common separator.
+//! Reads the cells of an uploaded CSV file, with any common separator.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use csv::{Reader, ReaderBuilder, StringRecord};
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8};
 
 use super::cells::{COLUMNS_MAX, CellWriter};
 use super::damaged;
+use super::encoding::null_characters;
 
 /// Of those that fit equally well, the last one wins: commas also occur in numbers.
 const SEPARATORS: [u8; 4] = *b",|;\t";
@@ -18,14 +18,22 @@ const SAMPLE: usize = 200;
 const BYTE_ORDER_MARK: char = '\u{feff}';
 const DOS_END_OF_FILE: char = '\u{1a}';
 
-/// Writes the lines as one sheet, and returns their separator.
-pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, String> {
-    let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
+/// Writes the lines as one sheet, and returns their separator. A byte order mark overrules the
+/// `chosen` encoding.
+pub(crate) fn read(
+    bytes: &[u8],
+    chosen: Option<&'static Encoding>,
+    writer: &mut CellWriter<'_>,
+) -> Result<u8, String> {
+    let (text, _encoding, _has_errors) = chosen.unwrap_or(UTF_8).decode(bytes);
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let text = text.trim_start_matches(BYTE_ORDER_MARK).trim_end_matches([DOS_END_OF_FILE, '\0']);
-    // Reject binary files, XML, HTML, JSON and PDF.
-    if text.contains('\0') || text.trim_start().starts_with(['<', '{']) || text.starts_with("%PDF")
-    {
+    // Reject XML, HTML, JSON and PDF.
+    if text.trim_start().starts_with(['<', '{']) || text.starts_with("%PDF") {
         return Err(damaged(&"it is not CSV, xlsx, xls or ods"));
+    }
+    if text.contains('\0') {
+        return Err(null_characters());
     }
 
     // For Excel, a first line such as `sep=;` names the separator. The cells then begin in the
@@ -62,19 +70,6 @@ pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, Stri
         start = end;
     }
     Ok(separator)
-}
-
-fn decode(bytes: &[u8]) -> Cow<'_, str> {
-    let encoding = match (Encoding::for_bom(bytes), bytes) {
-        (Some((encoding, _)), _) => encoding,
-        // Without a byte order mark, UTF-16 shows in the zero byte of each ASCII character.
-        (None, [1..=255, 0, _, 0, ..]) => UTF_16LE,
-        (None, [0, 1..=255, 0, ..]) => UTF_16BE,
-        (None, _) if str::from_utf8(bytes).is_ok() => UTF_8,
-        (None, _) => WINDOWS_1252,
-    };
-    let (text, _encoding, _has_errors) = encoding.decode(bytes);
-    text
 }
 
 fn reader(text: &str, separator: u8) -> Reader<&[u8]> {

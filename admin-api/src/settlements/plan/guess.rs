@@ -44,7 +44,7 @@ const PAYMENT_ID_COLUMNS: [&str; 8] = [
 
 /// A column with the id of an earlier step has one of these words in its name, and then one of
 /// [`ID_WORDS`].
-const EARLIER_STEP_WORDS: [&str; 8] = [
+const EARLIER_STEP_WORDS: [&str; 9] = [
     "reference",
     "referenced",
     "ref",
@@ -53,6 +53,8 @@ const EARLIER_STEP_WORDS: [&str; 8] = [
     "related",
     "authorization",
     "zugehöriger",
+    // What an invalid byte leaves of that word. The column is then found, and stops the preview.
+    "zugehriger",
 ];
 
 /// What the name of such a column ends with, without spaces.

@@ -64,6 +64,8 @@ pub(super) struct Matches {
     pub(super) blocked: HashMap<usize, String>,
     /// The columns that the names are made of.
     pub(super) name_columns: Vec<usize>,
+    /// A longer text does not resemble any stuck key's name.
+    pub(super) name_bytes_max: usize,
 }
 
 /// A key's name and its client, each reduced by [`outline`], so that `AB-007` equals `ab7`. The
@@ -108,8 +110,6 @@ struct Matcher<'a> {
     by_outline: HashMap<Outline, Vec<usize>>,
     /// The stuck keys with digits, for cells that a spreadsheet has rounded. In ascending order.
     by_number: Vec<NumberedKey>,
-    /// A longer text does not resemble any stuck key's name.
-    name_bytes_max: usize,
     /// Many lines can resemble the same many keys. Only the first line has to block them.
     already_blocked: HashSet<Similar>,
     /// The names of earlier tries, each with its client, whose orders a paid line has blocked.
@@ -155,7 +155,7 @@ impl<'a> Matcher<'a> {
             return Err(format!("The template names no column. Put one in braces: {{{example}}}."));
         }
 
-        let name_columns = name.slots.iter().map(|(_, slot)| slot.column).collect();
+        let name_columns = name.columns().collect();
         let mut matcher = Self {
             table,
             keys,
@@ -168,7 +168,6 @@ impl<'a> Matcher<'a> {
             by_earlier_name: HashMap::new(),
             by_outline: HashMap::new(),
             by_number: Vec::new(),
-            name_bytes_max: 0,
             already_blocked: HashSet::new(),
             paid_earlier_names: HashSet::new(),
             shared_names: HashMap::new(),
@@ -207,7 +206,7 @@ impl<'a> Matcher<'a> {
             self.by_number.push(NumberedKey { number, key: index });
         }
         // Wide characters take three bytes, and spreadsheets add separators.
-        self.name_bytes_max = self.name_bytes_max.max(3 * name.len() + 32);
+        self.matches.name_bytes_max = self.matches.name_bytes_max.max(3 * name.len() + 32);
     }
 
     /// Finds the key of `line`, and blocks the stuck keys that the line may mean. `name` is the
@@ -404,7 +403,7 @@ impl<'a> Matcher<'a> {
         let mut similar = Vec::new();
         for column in 0..line.cells.len() {
             if has_letter_and_digit(line.cell(column))
-                && let Some(name) = self.name.fill_from(line, column, self.name_bytes_max)
+                && let Some(name) = self.name.fill_from(line, column, self.matches.name_bytes_max)
             {
                 similar.extend(self.by_spelling(&name, client));
             }
@@ -448,7 +447,7 @@ impl<'a> Matcher<'a> {
     fn similar_to_cell(&self, line: &Line, column: usize) -> Vec<Similar> {
         let cell = line.cell(column);
         let mut similar = Vec::from_iter(self.by_rounding(cell));
-        if let Some(name) = self.name.fill_from(line, column, self.name_bytes_max) {
+        if let Some(name) = self.name.fill_from(line, column, self.matches.name_bytes_max) {
             similar.extend(self.by_spelling(&name, ANY_CLIENT));
         }
         for word in possible_names(cell) {
@@ -461,7 +460,7 @@ impl<'a> Matcher<'a> {
 
     /// The stuck keys whose name is `name` in any spelling. `client` can be [`ANY_CLIENT`].
     fn by_spelling(&self, name: &str, client: &str) -> Option<Similar> {
-        if name.len() > self.name_bytes_max {
+        if name.len() > self.matches.name_bytes_max {
             return None;
         }
         let similar = Outline { name: outline(name), client: outline(&clipped(client)) };

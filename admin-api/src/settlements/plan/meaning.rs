@@ -168,6 +168,13 @@ impl Meanings {
         Ok(meanings)
     }
 
+    /// The columns by which lines are classified.
+    pub(super) fn columns(&self) -> impl Iterator<Item = usize> {
+        let single = [self.result_column, self.selection_column, self.amount_column];
+        let types = self.type_columns.iter().map(|type_column| type_column.column);
+        single.into_iter().flatten().chain(types)
+    }
+
     /// The cell of `line` in the result column, such as `Settled`. Without such a column, all lines
     /// have the value [`ALL_LINES`].
     pub(crate) fn value<'a>(&self, line: &'a Line) -> &'a str {

@@ -24,6 +24,7 @@ pub(crate) mod preview;
 pub(crate) mod response;
 mod rows;
 mod ruling;
+mod unreadable;
 pub(crate) mod verdict;
 mod width;
 
@@ -78,6 +79,7 @@ impl Plan {
         mut choices: SettleChoices,
         now: StoreTime,
     ) -> Result<Self, String> {
+        unreadable::check_guesses(&table, &keys, &choices)?;
         if choices.template.is_empty()
             && let Some(guess) = guess::template(&table, &keys)
         {
@@ -104,11 +106,15 @@ impl Plan {
             paid_twice_without_key: Vec::new(),
         };
 
-        if !plan.choices.template.is_empty() {
-            plan.matches =
-                matching::match_lines(&plan.table, &plan.keys, &plan.choices, &plan.meanings)?;
-            plan.rule_lines(Statements::new(&plan.choices, exported_at))?;
+        if plan.choices.template.is_empty() {
+            unreadable::check_plan(&plan)?;
+            return Ok(plan);
         }
+
+        plan.matches =
+            matching::match_lines(&plan.table, &plan.keys, &plan.choices, &plan.meanings)?;
+        unreadable::check_plan(&plan)?;
+        plan.rule_lines(Statements::new(&plan.choices, exported_at))?;
         Ok(plan)
     }
 

@@ -38,8 +38,8 @@ fn needed(plan: &Plan) -> Vec<bool> {
         templates.extend(response.headers.iter().map(|header| &header.value));
     }
     for template in templates.into_iter().filter_map(|text| Template::parse(text, table).ok()) {
-        for (_, slot) in &template.slots {
-            needed[slot.column] = true;
+        for column in template.columns() {
+            needed[column] = true;
         }
     }
 
@@ -62,9 +62,15 @@ fn needed(plan: &Plan) -> Vec<bool> {
 /// This parses the file in the calling process, without limits on memory, so a server must not call
 /// it.
 #[must_use]
-pub fn restore_columns(result: &str, base64: String, sheet: &str) -> Option<String> {
+pub fn restore_columns(
+    result: &str,
+    base64: String,
+    sheet: &str,
+    encoding: &str,
+) -> Option<String> {
+    let encoding = file::encoding::chosen(encoding).ok()?;
     let mut records = Vec::new();
-    file::write_cells(base64.into_bytes(), &mut records).ok()?;
+    file::write_cells(base64.into_bytes(), encoding, &mut records).ok()?;
     let table = file::table(&records, sheet).ok()?;
     let Table { lines, separator, .. } = &table;
 

@@ -54,8 +54,6 @@ async fn every_way_to_save_a_file_gives_the_same_changes() {
     let binaries = [
         utf16(&format!("\u{feff}{CSV}"), u16::to_le_bytes),
         utf16(&format!("\u{feff}{CSV}"), u16::to_be_bytes),
-        utf16(CSV, u16::to_le_bytes),
-        encoding_rs::WINDOWS_1252.encode(&german).0.into_owned(),
         // It has a cover sheet, and a cell in the last row that a sheet can have.
         include_bytes!("provider.xlsx").to_vec(),
         include_bytes!("provider.xls").to_vec(),

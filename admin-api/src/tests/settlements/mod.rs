@@ -11,6 +11,7 @@ use super::world::{Response, World, claim, fail, identity};
 use crate::encode_file;
 
 mod cases;
+mod encodings;
 mod files;
 mod formats;
 mod histories;

@@ -6,6 +6,7 @@ use leptos::prelude::*;
 
 use super::choice_parts::{MissingWarning, column_options};
 use super::draft::Problem;
+use super::encoding::EncodingField;
 use super::times::TimeFields;
 use super::{Draft, table};
 use crate::app::keys::actions::ResultFields;
@@ -38,6 +39,7 @@ pub(super) fn MeaningStep(
             <TimeFields draft columns=columns.clone() />
             <DeveloperFields draft columns />
             <Problem draft step=Step::Meaning />
+            <EncodingField draft step=Step::Meaning />
             {live(move || draft.current().map(|preview| table::counts(&preview)))}
             <div class="buttons start">
                 <button type="button" on:click=move |_| draft.go_to(Step::File)>"Back"</button>

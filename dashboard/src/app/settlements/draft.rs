@@ -1,6 +1,7 @@
 //! The state of the form that decides stuck keys from a payment provider's export: the chosen file,
 //! the operator's choices, and the API requests that preview and start the changes.
 
+use latchkey_api::problem::WRONG_ENCODING;
 use latchkey_api::settlements::{
     FILE_BYTES_MAX, PreviewSettlement, SettleChoices, Settlement, SettlementPreview,
     StartSettlement,
@@ -102,6 +103,14 @@ impl Draft {
         let is_rejected = self.error.with(|error| matches!(error, Some(DraftError::Preview(_))));
         let preview = self.preview.get();
         if is_rejected { None } else { preview }
+    }
+
+    /// Whether the server has rejected the preview because of the file's encoding.
+    pub(super) fn needs_encoding(self) -> bool {
+        self.error.with(|error| {
+            let Some(DraftError::Preview(Failure::Problem(problem))) = error else { return false };
+            problem.subcode.as_deref() == Some(WRONG_ENCODING)
+        })
     }
 
     pub(super) fn heading(self) -> String {
@@ -243,6 +252,7 @@ impl Draft {
     fn reset_after_start(self) {
         self.error.set(None);
         self.preview.set(None);
+        self.choices.set(SettleChoices::default());
         self.reason.set(String::new());
         self.step.set(Step::File);
 

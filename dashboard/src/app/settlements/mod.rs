@@ -5,6 +5,7 @@ mod choice_parts;
 mod choices;
 mod confirm;
 mod draft;
+mod encoding;
 mod list;
 mod table;
 mod times;
@@ -25,6 +26,7 @@ use crate::logic::settlements::Step;
 use choices::MeaningStep;
 use confirm::ConfirmStep;
 use draft::{Draft, Problem};
+use encoding::EncodingField;
 use list::Settlements;
 pub(crate) use list::{SettlementCards, follow_progress};
 
@@ -98,6 +100,7 @@ fn FileStep(draft: Draft) -> impl IntoView {
         </p>
         <p role="status" hidden=move || !draft.busy.get()>"Reading the file\u{2026}"</p>
         <Problem draft step=Step::File />
+        <EncodingField draft step=Step::File />
         <div class="buttons start" hidden=move || !has_preview.get()>
             <button type="button" class="primary" on:click=move |_| draft.go_to(Step::Meaning)>
                 "Next"

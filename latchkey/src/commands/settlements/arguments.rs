@@ -105,6 +105,10 @@ pub struct SettleArguments {
     #[arg(long, value_name = "NAME")]
     pub sheet: Option<String>,
 
+    /// The encoding of a CSV file without a byte order mark, for example windows-1252 [default: utf-8]
+    #[arg(long, value_name = "NAME")]
+    pub encoding: Option<String>,
+
     /// The status for paid keys, 200 to 599 [default: 201]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(200..=599))]
     pub status: Option<u16>,

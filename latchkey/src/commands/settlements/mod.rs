@@ -199,6 +199,7 @@ fn choices(arguments: &SettleArguments) -> Result<SettleChoices, Failure> {
         time_zone: arguments.time_zone.clone().unwrap_or_default(),
         exported_at: arguments.exported_at.clone().unwrap_or_default(),
         sheet: arguments.sheet.clone().unwrap_or_default(),
+        encoding: arguments.encoding.clone().unwrap_or_default(),
     })
 }
 
@@ -252,7 +253,8 @@ fn finish(
             .map_err(|why| result_unknown(&why))?;
         // The server keeps only some columns.
         let sheet = arguments.sheet.as_deref().unwrap_or_default();
-        let file = restore_columns(&file, sent_file, sheet).unwrap_or(file);
+        let encoding = arguments.encoding.as_deref().unwrap_or_default();
+        let file = restore_columns(&file, sent_file, sheet, encoding).unwrap_or(file);
         std::fs::write(output, file).map_err(|why| result_unknown(&unwritable(output, &why)))?;
     } else if settlement.state == SettlementState::Done {
         print_aside(&format!("For the result of each line: {again} --output result.csv\n"));

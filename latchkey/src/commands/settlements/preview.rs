@@ -63,8 +63,12 @@ fn paragraph(lines: &[String]) -> String {
 fn reading(preview: &SettlementPreview) -> Vec<String> {
     let choices = &preview.choices;
     let column = choices.column.as_deref().unwrap_or_default();
+    let encoding = match choices.encoding.trim() {
+        "" => String::new(),
+        label => format!(" --encoding {label}"),
+    };
     let mut lines = vec![
-        format!("Read with: {} --column '{column}'", flag(choices)),
+        format!("Read with: {} --column '{column}'{encoding}", flag(choices)),
         format!("Values: {}", counted(&preview.values)),
     ];
     if let Some(types) = &preview.type_column {

@@ -6,6 +6,7 @@
 use std::io::{self, BufWriter, Read as _};
 use std::process::ExitCode;
 
+use encoding_rs::Encoding;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::COMMAND;
@@ -16,14 +17,19 @@ use crate::settlements::file;
 #[must_use]
 pub fn run_as_file_reader() -> Option<ExitCode> {
     let arguments: Vec<_> = std::env::args_os().collect();
-    let [_, command, memory_mib, processor_s] = &arguments[..] else { return None };
+    let [_, command, memory_mib, processor_s, rest @ ..] = &arguments[..] else { return None };
     if command != COMMAND {
         return None;
     }
     let memory_mib = memory_mib.to_str()?.parse().ok()?;
     let processor_s = processor_s.to_str()?.parse().ok()?;
+    let encoding = match rest {
+        [] => None,
+        [label] => Some(Encoding::for_label(label.as_encoded_bytes())?),
+        _ => return None,
+    };
     // Without its limits, the reader does not touch the file.
-    let result = limit_self(memory_mib, processor_s).and_then(|()| read());
+    let result = limit_self(memory_mib, processor_s).and_then(|()| read(encoding));
     Some(if result.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -50,11 +56,11 @@ fn lower(resource: Resource, current: u64, maximum: u64) -> io::Result<()> {
     Ok(setrlimit(resource, limit)?)
 }
 
-fn read() -> io::Result<()> {
+fn read(encoding: Option<&'static Encoding>) -> io::Result<()> {
     let mut base64 = Vec::new();
     let mut output = BufWriter::with_capacity(64 << 10, io::stdout().lock());
     let result = match io::stdin().read_to_end(&mut base64) {
-        Ok(_) => file::write_cells(base64, &mut output),
+        Ok(_) => file::write_cells(base64, encoding, &mut output),
         Err(why) => Err(why.to_string()),
     };
     if result.as_ref().is_err_and(|why| file::is_out_of_memory(why)) {

@@ -1,8 +1,8 @@
 //! Parses an upload in a child process with resource limits, so that a malicious file cannot crash
 //! the server.
 //!
-//! The server starts its own program as `latchkey read-upload MEMORY_MIB
-//! PROCESSOR_S`. That reader limits itself, takes the file in Base64 from standard input, and
+//! The server starts its own program as `latchkey read-upload MEMORY_MIB PROCESSOR_S [ENCODING]`.
+//! That reader limits itself, takes the file in Base64 from standard input, and
 //! writes the file's cells as records to standard output. If it exceeds a limit, the kernel ends
 //! it, and the server rejects the file.
 
@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::Bytes;
+use encoding_rs::Encoding;
 use rustix::process::{Signal, getegid};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
@@ -62,20 +63,28 @@ pub(crate) enum ReadError {
 }
 
 /// The records of a file in Base64. If the caller stops waiting, the reader is killed.
-pub(crate) async fn read(base64: Bytes, limits: Limits) -> Result<Vec<u8>, ReadError> {
+pub(crate) async fn read(
+    base64: Bytes,
+    encoding: Option<&'static Encoding>,
+    limits: Limits,
+) -> Result<Vec<u8>, ReadError> {
     if IS_READ_IN_THIS_PROCESS.load(Ordering::Relaxed) {
         let mut records = Vec::new();
-        file::write_cells(base64.into(), &mut records).map_err(ReadError::Process)?;
+        file::write_cells(base64.into(), encoding, &mut records).map_err(ReadError::Process)?;
         return Ok(records);
     }
-    tokio::time::timeout(WALL_TIME_MAX, run(&base64, limits)).await.unwrap_or_else(|_| {
+    tokio::time::timeout(WALL_TIME_MAX, run(&base64, encoding, limits)).await.unwrap_or_else(|_| {
         Err(ReadError::Process(format!("it did not end within {} s", WALL_TIME_MAX.as_secs())))
     })
 }
 
-async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
+async fn run(
+    base64: &[u8],
+    encoding: Option<&'static Encoding>,
+    limits: Limits,
+) -> Result<Vec<u8>, ReadError> {
     let failed = |why: io::Error| ReadError::Process(why.to_string());
-    let mut reader = start(limits).map_err(failed)?;
+    let mut reader = start(encoding, limits).map_err(failed)?;
     let (Some(mut input), Some(output)) = (reader.stdin.take(), reader.stdout.take()) else {
         return Err(ReadError::Process("it has no pipes".to_owned()));
     };
@@ -97,8 +106,8 @@ async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
     if status.success() { Ok(records) } else { Err(cause(status)) }
 }
 
-fn start(limits: Limits) -> io::Result<Child> {
-    let mut command = command(limits)?;
+fn start(encoding: Option<&'static Encoding>, limits: Limits) -> io::Result<Child> {
+    let mut command = command(encoding, limits)?;
     match command.spawn() {
         // After `prlimit --data` on a running server, the allocator's reserve alone exceeds the
         // limit, and `posix_spawn` cannot map its stack. If the command sets a group id, even the
@@ -111,10 +120,11 @@ fn start(limits: Limits) -> io::Result<Child> {
     }
 }
 
-fn command(limits: Limits) -> io::Result<Command> {
+fn command(encoding: Option<&'static Encoding>, limits: Limits) -> io::Result<Command> {
     let mut command = Command::new(own_program()?);
     command.arg0("latchkey").arg(COMMAND);
     command.args([limits.memory_mib.to_string(), limits.processor_s.to_string()]);
+    command.args(encoding.map(Encoding::name));
     // The server's variables have its secrets.
     command.env_clear();
     // Otherwise the allocator maps an arena of 1 GiB before `main` runs, and no later limit applies

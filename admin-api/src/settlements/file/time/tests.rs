@@ -12,7 +12,7 @@ fn first_range(columns: &str, lines: &[&str], time_zone: &str) -> String {
         text += &format!("A{number};paid;none;{line}\n");
     }
     let mut records = Vec::new();
-    file::write_cells(encode_file(text.as_bytes()).into_bytes(), &mut records).unwrap();
+    file::write_cells(encode_file(text.as_bytes()).into_bytes(), None, &mut records).unwrap();
     let table = file::table(&records, "").unwrap();
     let choices = SettleChoices { time_zone: time_zone.to_owned(), ..SettleChoices::default() };
     let times = LineTimes::new(&table, &choices, NOW).unwrap();
