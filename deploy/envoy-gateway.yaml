@@ -378,15 +378,12 @@ spec:
     # CHANGE: with `jwt_claim`, `jwt_payload` has to be the name of the provider in your SecurityPolicy.
     config:
       {
-        "namespace": "demo",
+        "previous_namespace": "demo",
         "rules": [ {
-          "client": { "jwt_claim": "sub", "missing": "reject" },
+          "client": { "jwt_claim": "sub" },
           "execute": { "cluster": "latchkey_execute" },
-          "key": { "required": true },
-          "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
-          "name": "payments",
-          "on_ambiguous": "hold",
-          "on_conflict": { "wait": { "timeout_ms": 35000 } }
+          "match": { "path_prefix": "/payments" },
+          "name": "payments"
         } ],
         "secrets": [ { "env": "LATCHKEY_SECRET", "id": "1" } ],
         "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN" }

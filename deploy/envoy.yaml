@@ -153,18 +153,15 @@ static_resources:
                   # CHANGE: docs/filter.md explains each field.
                   value: |
                     {
-                      "namespace": "demo",
+                      "previous_namespace": "demo",
                       "secrets": [ { "id": "1", "env": "LATCHKEY_SECRET" } ],
                       "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN", "token_optional": true },
                       "rules": [
                         {
                           "name": "payments",
-                          "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
-                          "key": { "required": true },
-                          "client": { "header": "x-client-id", "missing": "reject" },
+                          "paths": [ "/payments" ],
                           "execute": { "direct": true, "timeout_ms": 30000 },
-                          "on_conflict": { "wait": { "timeout_ms": 35000 } },
-                          "on_ambiguous": "hold"
+                          "client": { "header": "x-client-id" }
                         }
                       ]
                     }

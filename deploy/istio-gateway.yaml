@@ -96,15 +96,12 @@ spec:
               "@type": type.googleapis.com/google.protobuf.StringValue
               value: |
                 {
-                  "namespace": "demo",
+                  "previous_namespace": "demo",
                   "rules": [ {
-                    "client": { "jwt_claim": "sub", "jwt_payload": "payload", "missing": "reject" },
+                    "client": { "jwt_claim": "sub", "jwt_payload": "payload" },
                     "execute": { "cluster": "latchkey_execute" },
-                    "key": { "required": true },
-                    "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
-                    "name": "payments",
-                    "on_ambiguous": "hold",
-                    "on_conflict": { "wait": { "timeout_ms": 35000 } }
+                    "match": { "path_prefix": "/payments" },
+                    "name": "payments"
                   } ],
                   "secrets": [ { "env": "LATCHKEY_SECRET", "id": "1" } ],
                   "state": { "cluster": "outbound|7070||latchkey.latchkey.svc.cluster.local", "token_env": "LATCHKEY_TOKEN" }

@@ -97,15 +97,12 @@ spec:
               "@type": type.googleapis.com/google.protobuf.StringValue
               value: |
                 {
-                  "namespace": "demo",
+                  "previous_namespace": "demo",
                   "rules": [ {
-                    "client": { "missing": "reject", "uri_san": true },
+                    "client": { "uri_san": true },
                     "execute": { "cluster": "latchkey_execute" },
-                    "key": { "required": true },
-                    "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
-                    "name": "payments",
-                    "on_ambiguous": "hold",
-                    "on_conflict": { "wait": { "timeout_ms": 35000 } }
+                    "match": { "path_prefix": "/payments" },
+                    "name": "payments"
                   } ],
                   "secrets": [ { "env": "LATCHKEY_SECRET", "id": "1" } ],
                   "state": { "cluster": "outbound|7070||latchkey.latchkey.svc.cluster.local", "token_env": "LATCHKEY_TOKEN" }

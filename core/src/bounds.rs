@@ -76,8 +76,8 @@ pub(crate) const PATTERN_BYTES_MAX: usize = 1024;
 /// secrets.
 pub const CANDIDATES_MAX: usize = 8;
 
-/// The most fingerprints that a claim may carry. Each has up to four variants: with and without
-/// account headers such as `Stripe-Account`, times two ways to compare multipart bodies.
+/// The most fingerprints that a claim may carry. Each has variants, such as with and without its
+/// implied headers, and the claim has room for the four most likely ones.
 pub const CLAIM_CANDIDATES_MAX: usize = 4 * CANDIDATES_MAX;
 
 /// The most earlier store names of a key that a claim may carry, to find records from before a rule

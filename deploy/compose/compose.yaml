@@ -24,17 +24,15 @@ services:
       # Keep them in this variable, because Compose does not notice a change in a mounted file or in `configs`.
       RULES: |
         {
-          "namespace": "demo",
+          "previous_namespace": "demo",
           "secrets": [ { "id": "1", "env": "LATCHKEY_SECRET" } ],
           "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN" },
           "rules": [
             {
               "name": "payments",
-              "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
+              "paths": [ "/payments" ],
               "client": { "header": "x-client-id" },
-              "execute": { "direct": true },
-              "on_conflict": { "wait": { "timeout_ms": 35000 } },
-              "on_ambiguous": "hold"
+              "execute": { "direct": true }
             }
           ]
         }

@@ -97,15 +97,14 @@ lints! {
             authentication filter sets. If only your service can check the credential, [put it \
             into the fingerprint](identify.md#your-service-checks-logins).";
     ClientsAnonymous = ("clients-anonymous", Warning):
-        "All clients without a name share their keys. A client that guesses or reuses another's \
-         key gets the other's response."
+        "All clients without a name share their keys. One that guesses another's key can block it. \
+         If neither sends a credential, it gets the other's response."
         => "Set `client.missing` to `reject`, or to `bypass` if these clients need no guard.";
-    ClientsAreOne = ("clients-are-one", Note):
-        "All callers share keys and responses. This is right if there is only one client or \
-         partner."
-        => "If you have several clients, use `client.header` or `client.jwt_claim`. If only your \
-            service knows them, [put their credential into the \
-            fingerprint](identify.md#your-service-checks-logins).";
+    ClientsAreOne = ("clients-are-one", Warning):
+        "Under `client.fixed`, only their credentials tell callers apart. Envoy removes a \
+         credential before Latchkey sees it, so callers can get each other's responses."
+        => "Use `client.header` or `client.jwt_claim`, with the name that your authentication gives \
+            the caller. No change is needed if you have only one caller.";
     ClientNamesShared = ("client-names-shared", Warning):
         "Clients with the same name share their keys, also across rules. One can block the keys of \
          the other."
@@ -118,10 +117,6 @@ lints! {
     StateFailurePasses = ("state-failure-passes", Note):
         "While the server is unreachable, retries run again, unguarded."
         => "Set `on_state_failure` to `reject`, unless a second attempt is harmless.";
-    ProxyRepeats = ("proxy-repeats", Warning):
-        "Caddy, Traefik and other Go proxies repeat a request that has `Idempotency-Key` and no \
-         body. If one stands before your service, a request can run twice."
-        => "Set `key.upstream` to `operation`, unless your service needs `Idempotency-Key`.";
     AskOpenToStrangers = ("ask-open-to-strangers", Warning):
         "Anyone can send a forged event. Each one that makes your service fail causes questions, \
          which delay those about real keys. A flood can also push out a key that waits for its \
@@ -163,7 +158,7 @@ lints! {
     CooldownRefusesHonest = ("cooldown-refuses-honest", Warning):
         "Each response that may have paid starts the cooldown. If a declined card or an earlier \
          step looks like a payment, the customer's next request is refused."
-        => "Give `cooldown_s` only to the call that pays, and list its declines in \
+        => "Write `\"cooldown_s\": 0` for each call that does not pay, and list declines in \
             `outcomes.declined`.";
     NotificationSwallowed = ("notification-swallowed", Warning):
         "Some providers send the same notification for each change of a payment. If two overlap, \
@@ -223,11 +218,6 @@ lints! {
         "The profile or source lets requests without a key pass unguarded, so their retries run \
          again."
         => "Set `key.required` to `true`. If requests without a key may pass, set it to `false`.";
-    ConflictChoiceMissing = ("conflict-choice-missing", Note):
-        "By default, a retry gets 409 at once while the first request still runs. Many client \
-         libraries then give up, and report a failure although the request succeeds."
-        => "Let retries wait for the result, with `\"on_conflict\": { \"wait\": {} }`. If your \
-            clients expect the 409, write `reject` in place of `wait`.";
     EndpointCheck = ("endpoint-check", Note):
         "Senders check an endpoint before they deliver events to it. If the check fails, you \
          cannot register the endpoint."

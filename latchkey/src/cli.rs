@@ -36,8 +36,8 @@ pub struct Cli {
 pub enum Command {
     /// Start a gateway in front of a service on this machine
     ///
-    /// Runs the server on SQLite, and Envoy with the filter, until you press Ctrl-C. It guards each POST
-    /// and PATCH that has an Idempotency-Key. Keys and the secret are kept for the next start.
+    /// Runs the server on SQLite, and Envoy with the filter, until you press Ctrl-C. It guards each POST,
+    /// PATCH, PUT and DELETE that has an Idempotency-Key. Keys and the secret are kept for the next start.
     #[command(after_long_help = up::HELP)]
     Up(UpArguments),
 

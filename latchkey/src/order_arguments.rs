@@ -25,11 +25,11 @@ pub struct OrderArguments {
     one_at_a_time: Option<String>,
 
     /// The header or cookie by which your service authenticates callers: header:authorization or
-    /// cookie:sessionid. Only a caller with the same value gets a replay. Repeatable
+    /// cookie:sessionid. A replay then needs only this credential, and not all of them. Repeatable
     #[arg(long, value_name = "PART", group = "client", conflicts_with = "config")]
     credential: Vec<String>,
     /// After the store has lost keys: reject requests until an operator has looked, or continue and let their
-    /// retries run again. Without --path, it changes all rules
+    /// retries run again. Without --path, it changes all rules [default: reject]
     #[arg(long, value_name = "CHOICE", value_parser = ["reject", "continue"], conflicts_with = "config")]
     on_store_loss: Option<String>,
     /// How long your service has for a response. Without --path, it changes all rules

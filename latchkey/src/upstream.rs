@@ -18,7 +18,7 @@ const SYSTEM_AUTHORITIES: [&str; 4] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Upstream {
     pub(crate) endpoint: Endpoint,
-    is_https: bool,
+    pub(crate) is_https: bool,
 }
 
 impl Upstream {

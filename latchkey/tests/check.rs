@@ -39,7 +39,11 @@ fn the_exit_code_depends_on_the_findings() {
 #[test]
 fn a_change_that_loses_keys_stops_a_deployment() {
     let folder = folder();
-    std::fs::write(folder.path().join("old.yaml"), ENVOY.replace("\"demo\"", "\"old\"")).unwrap();
+    std::fs::write(
+        folder.path().join("old.yaml"),
+        ENVOY.replace("\"previous_namespace\": \"demo\"", "\"namespace\": \"old\""),
+    )
+    .unwrap();
     let code = |new, old| {
         latchkey(&["check", "--envoy", new, "--against", old], folder.path()).status.code()
     };
@@ -76,7 +80,7 @@ fn envoy_config_prints_a_configuration_without_findings() {
     std::fs::write(folder.path().join("envoy.yaml"), printed.stdout).unwrap();
     let checked = latchkey(&["check", "--envoy", "envoy.yaml"], folder.path());
     let report = String::from_utf8(checked.stdout).unwrap();
-    assert!(report.contains("payments guards POST /payments*\n"), "{report}");
+    assert!(report.contains("payments guards POST, PATCH /payments*\n"), "{report}");
     assert!(report.ends_with("\n0 errors, 0 warnings, 0 notes\n"), "{report}");
 }
 

@@ -140,14 +140,14 @@ fn printing_and_the_diff_write_nothing() {
 #[test]
 fn a_script_can_drop_a_protection_and_gets_the_warning_last() {
     let folder = Folder::new();
-    folder.succeed(&format!("{ADD} --on-store-loss reject --write"));
-    assert!(!folder.succeed(ADD).stderr.contains("on_store_loss"));
+    folder.succeed(&format!("{ADD} --timeout-ms 90000 --write"));
+    assert!(!folder.succeed(ADD).stderr.contains("timeout_ms"));
     folder.write_rules("");
     for line in [&APPLY.replace("--write", "--diff"), APPLY] {
         let notes = folder.succeed(line).stderr;
-        assert!(notes.lines().last().unwrap().contains(r#""on_store_loss": "reject""#), "{notes}");
+        assert!(notes.lines().last().unwrap().contains(r#""timeout_ms": 90000"#), "{notes}");
     }
-    assert!(!folder.read("envoy.yaml").contains("on_store_loss"));
+    assert!(!folder.read("envoy.yaml").contains("90000"));
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn an_init_container_gets_only_the_filter() {
 fn standard_input_and_a_file_of_rules_give_the_same_as_flags() {
     let folder = Folder::new();
     let rules = serde_json::json!({ "rules": [{
-        "name": "payments", "paths": ["/v1/payments"], "client": { "fixed": "shop" }, "on_conflict": { "wait": {} },
+        "name": "payments", "paths": ["/v1/payments"], "client": { "fixed": "shop" },
     }] });
     // The new file keeps the layout of the rules, so they need the layout that flags get.
     fs::write(folder.path("rules.json"), format!("{rules:#}")).unwrap();
@@ -325,11 +325,11 @@ fn a_service_that_checks_logins_itself_is_led_to_its_field() {
     for client in ["jwt-claim sub", "header authorization", "header x-client-id", "fixed shop"] {
         let notes = folder.run(&format!("{add} --client-{client}")).stderr;
         assert!(notes.contains("fingerprint.headers"), "{notes}");
-        assert_eq!(notes.contains("A stranger who"), client == "fixed shop", "{notes}");
+        assert_eq!(notes.contains("a stranger who"), client == "fixed shop", "{notes}");
     }
     let add = format!("{add} --credential header:authorization --credential cookie:id --write");
     let notes = folder.succeed(&add).stderr;
-    assert!(!notes.contains("fingerprint.headers") && !notes.contains("A stranger who"), "{notes}");
+    assert!(!notes.contains("fingerprint.headers") && !notes.contains("a stranger who"), "{notes}");
     let text = folder.read("envoy.yaml").replace(char::is_whitespace, "");
     assert!(text.contains(r#""headers":["authorization","cookie:id"]"#), "{text}");
     assert!(folder.succeed(&add).stderr.contains("up to date"));

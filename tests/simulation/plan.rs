@@ -210,7 +210,7 @@ impl Plan {
             json["rules"][0]["outcomes"] = json!({"succeeded": [201, result("Paid")], "pending": [202, result("Redirect")], "declined": [result("Refused")]});
         }
         if self.sessions {
-            json["rules"] = json!([{"paths": ["/payments"], "one_at_a_time": "cookie:sessionid", "execute": execute}]);
+            json["rules"] = json!([{"paths": ["/payments"], "one_at_a_time": "cookie:sessionid", "cooldown_s": 0, "execute": execute}]);
         }
         if self.deliveries {
             json["rules"] = crate::deliveries::rules(&json["rules"][0]);

@@ -88,5 +88,6 @@ pub fn loss_view(loss: &Loss) -> StoreLoss {
         Cause::Older => "The store went back to an earlier state",
         Cause::Other => "The store is another one than before",
     };
-    StoreLoss { cause: cause.to_owned(), from_us: loss.from_us, until_us: loss.until_us }
+    let Loss { from_us, until_us, stops_by_default, .. } = *loss;
+    StoreLoss { cause: cause.to_owned(), from_us, until_us, stops_by_default }
 }

@@ -106,7 +106,7 @@ fn headline(situation: &Situation, new: u64) -> Option<String> {
         Kind::SuspectedDuplicates => ("request may have run twice", "requests may have run twice"),
         Kind::Finding(_) => return None,
         Kind::DataLoss => {
-            return Some("Latchkey: the store has lost data, so retries can run again.".to_owned());
+            return Some("Latchkey: the store has lost data, so retries can run again. Payments may have stopped.".to_owned());
         }
     };
 

@@ -360,6 +360,8 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: Vec::new(),
         omits_deliveries: false,
         previous: Vec::new(),

@@ -23,9 +23,25 @@ pub struct StoreLoss {
     pub from_us: u64,
     /// When it ends.
     pub until_us: u64,
+    /// Whether the loss also stops the rules that leave `on_store_loss` out. A loss that a release up to
+    /// 0.9.0 has recorded does not.
+    #[serde(default)]
+    pub stops_by_default: bool,
 }
 
-/// Says that you have seen a loss. Rules with `on_store_loss: reject` then run requests again.
+impl StoreLoss {
+    /// A sentence on which requests the loss stops.
+    #[must_use]
+    pub const fn consequence(&self) -> &'static str {
+        if self.stops_by_default {
+            "By default, new requests get 503 until you acknowledge the loss."
+        } else {
+            "Under `on_store_loss: reject`, new requests get 503 until you acknowledge the loss."
+        }
+    }
+}
+
+/// Says that you have seen a loss. The rules that it has stopped then run requests again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]

@@ -91,6 +91,9 @@ pub struct DuplicateEntry {
     /// Whether the request ran while its rule only observed. The service then got the client's own key.
     #[serde(default)]
     pub observed: bool,
+    /// Whether Envoy itself has sent a guarded request again. `latchkey check` names the route that allows it.
+    #[serde(default)]
+    pub resent: bool,
 }
 
 impl DuplicateEntry {
@@ -100,6 +103,7 @@ impl DuplicateEntry {
         // Such an entry has no second attempt, so both of its times are equal.
         self.cause == DuplicateCause::UnknownOutcome
             && !self.observed
+            && !self.resent
             && self.at_us == self.created_at_us
     }
 
@@ -107,6 +111,7 @@ impl DuplicateEntry {
     #[must_use]
     pub fn cause_label(&self) -> &'static str {
         match self.cause.known() {
+            _ if self.resent => "Envoy sent the request again",
             Some(DuplicateCause::OrderPaidTwice) if self.observed => {
                 "Observe mode: the order succeeded again"
             }

@@ -19,6 +19,9 @@ const ORDER_TTL_S: u64 = 30 * 24 * 60 * 60;
 /// request on another worker learns of a response up to a second after it was stored.
 const SESSION_WAIT_MARGIN_MS: u32 = 2_000;
 
+/// A second click can come just after the first response, while the shop's cart is still full.
+const COOLDOWN_S: u32 = 60;
+
 /// Whether [`add_defaults`] has anything to add to `rule`.
 pub(super) fn applies_to(rule: &raw::Rule) -> bool {
     rule.profile.is_some()
@@ -81,10 +84,12 @@ fn apply_defaults(rule: &raw::Rule, written: &mut Value, mut defaults: Value) {
     }
     require_own_key(rule, &mut defaults);
 
-    // A rule's own `on_conflict.reject` replaces the default `on_conflict`, because
-    // `reject` and `wait` exclude each other.
-    let has_reject = written.pointer("/on_conflict/reject").is_some_and(|reject| !reject.is_null());
-    if has_reject && let Some(defaults) = defaults.as_object_mut() {
+    // `reject` and `wait` exclude each other, so the rule's own choice replaces the other one.
+    let has_other_choice = [("reject", "wait"), ("wait", "reject")].iter().any(|(own, other)| {
+        written.get("on_conflict").is_some_and(|choice| is_set(choice, own))
+            && defaults.get("on_conflict").is_some_and(|choice| is_set(choice, other))
+    });
+    if has_other_choice && let Some(defaults) = defaults.as_object_mut() {
         defaults.remove("on_conflict");
     }
 
@@ -105,6 +110,7 @@ fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
 
     let mut defaults = json!({
         "key": { "required": false },
+        "cooldown_s": COOLDOWN_S,
         "on_conflict": { "wait": { "timeout_ms": wait_ms } },
         "store": { "set_cookie": true },
         // Normalize multipart bodies, because a browser chooses a new boundary for each click of a
@@ -127,14 +133,14 @@ fn complete_previous(
 ) {
     let current_fields =
         ["key", "client", "fingerprint"].map(|name| (name, written.get(name).cloned()));
-    let current_order_fields =
-        ["once_per", "orders"].map(|name| (name, written.get(name).cloned()));
+    let plain_fields =
+        ["once_per", "orders", "charset"].map(|name| (name, written.get(name).cloned()));
 
     let entry = written.get_mut("previous").and_then(|entries| entries.get_mut(index));
     let Some(Value::Object(entry)) = entry else { return };
 
-    // `once_per` and `orders` have no defaults, so an omitted one is just the rule's.
-    for (name, current) in current_order_fields {
+    // No profile or source sets these fields, so an omitted one is just the rule's.
+    for (name, current) in plain_fields {
         entry.entry(name).or_insert(current.unwrap_or_default());
     }
 

@@ -6,6 +6,7 @@
 mod defaults;
 mod errors;
 mod foreign_orders;
+mod implied;
 mod matching;
 mod profile;
 mod raw;
@@ -22,7 +23,10 @@ use latchkey_basics::sort::sort_by;
 use serde::{Deserialize, Serialize};
 
 pub use errors::{ConfigError, ConfigErrors};
-pub use matching::{Host, Match, PathMatch, PathRegex, Target, normalized_path, overrides_method};
+pub use implied::Owner;
+pub use matching::{
+    Host, KEYED_METHODS, Match, PathMatch, PathRegex, Target, normalized_path, overrides_method,
+};
 pub use profile::Profile;
 pub use rule::{
     AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,
@@ -32,6 +36,7 @@ pub use rule::{
 pub use senders::{Sender, Source};
 
 pub use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, WAIT_MAX_MS};
+pub use crate::http::body_fields::{Charset, Decoding};
 pub use crate::http::part::Part;
 pub use crate::http::syntax::plain_host;
 
@@ -192,12 +197,22 @@ impl Config {
     /// All rules for this target, in the order in which their `match.when` is tried.
     #[must_use]
     pub fn rules_for(&self, target: &Target<'_>) -> Vec<(usize, &Rule)> {
-        let mut rules: Vec<_> = self
-            .rules
-            .iter()
-            .enumerate()
-            .filter(|(_, rule)| rule.matches.matches(target))
-            .collect();
+        self.rules_that(target, Match::matches)
+    }
+
+    /// The rules that guard a PUT or DELETE to this target if it has a key, and no other rule.
+    #[must_use]
+    pub fn rules_for_key(&self, target: &Target<'_>) -> Vec<(usize, &Rule)> {
+        self.rules_that(target, Match::matches_with_key)
+    }
+
+    fn rules_that(
+        &self,
+        target: &Target<'_>,
+        fits: fn(&Match, &Target<'_>) -> bool,
+    ) -> Vec<(usize, &Rule)> {
+        let rules = self.rules.iter().enumerate();
+        let mut rules: Vec<_> = rules.filter(|(_, rule)| fits(&rule.matches, target)).collect();
         if target.has_parent_segment() {
             sort_by(&mut rules, |(_, one), (_, other)| leniency(one).cmp(&leniency(other)));
         }

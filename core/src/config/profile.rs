@@ -32,7 +32,7 @@ pub enum Profile {
 }
 
 impl Profile {
-    /// The headers that select the account for which a request acts.
+    /// The headers that choose an account, which old keys of this profile compare.
     pub(super) const fn account_headers(self) -> &'static [&'static str] {
         match self {
             // docs.stripe.com/connect/authentication, and docs.stripe.com/context.
@@ -69,6 +69,8 @@ impl Profile {
                 // 5xx is stored as final, not even 501 or 505.
                 "outcomes": { "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>() },
                 "retry": { "attempts_max": 100, "budget": null },
+                // The protocol has an error for a duplicate in flight.
+                "on_conflict": { "reject": {} },
                 "responses": { "errors": "acp", "echo": ["idempotency-key", "request-id"] },
             }),
             Self::Ucp => json!({

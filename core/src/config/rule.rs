@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 use super::matching::{Match, PathMatch};
 use super::senders::Source;
 use crate::budget::Budget;
-use crate::fingerprint::{BodyMode, Recipe};
+use crate::fingerprint::{Recipe, is_credential_name};
+use crate::http::body_fields::Charset;
 use crate::http::classify::{Meaning, Origin, Statuses, UpstreamResponse, meaning};
-use crate::http::part::{Part, is_credential_header, is_credential_name};
+use crate::http::part::Part;
 use crate::http::problem::{ErrorFormat, Kind};
 use crate::http::retry_after::Backoff;
 use crate::key::KeySyntax;
@@ -52,9 +53,10 @@ pub struct Rule {
     pub stranger_keys_max: u32,
     /// How requests are fingerprinted: the current settings, then earlier ones that are still recognised.
     pub fingerprints: Vec<Recipe>,
-    /// Headers that select the account that a request acts for, such as `Stripe-Account`. Every fingerprint covers
-    /// them, except for keys that were stored without them.
-    pub account_headers: &'static [&'static str],
+    /// The headers of the rule's `profile` that old keys compare, such as `Stripe-Account`.
+    pub profile_headers: &'static [&'static str],
+    /// The encoding of a body that declares none.
+    pub charset: Charset,
     /// The rule's earlier settings, by which keys from before a configuration change are still found.
     pub previous: Vec<Previous>,
     /// How the upstream is called.
@@ -72,6 +74,8 @@ pub struct Rule {
     pub on_state_failure: OnStateFailure,
     /// Whether requests are suspended while the store has an unacknowledged loss of data.
     pub heeds_loss: bool,
+    /// Whether `heeds_loss` is only the default. See [`crate::data_loss::Loss::stops_by_default`].
+    pub has_default_loss: bool,
     /// The rule's `outcomes`: which responses count as final, retryable or unknown.
     pub statuses: Statuses,
     /// The largest request body, in bytes.
@@ -99,6 +103,8 @@ pub struct Previous {
     pub client: ClientRule,
     /// How requests were fingerprinted, with the preferred settings first.
     pub fingerprints: Vec<Recipe>,
+    /// The encoding of a body that declared none.
+    pub charset: Charset,
 }
 
 /// How a rule finds the id of the order that a request pays.
@@ -146,6 +152,8 @@ pub struct KeyRule {
     pub length_max: usize,
     /// Which key the upstream gets.
     pub upstream: UpstreamKey,
+    /// Which key the upstream gets with a request that has no body.
+    pub upstream_without_body: UpstreamKey,
     /// Whether the rule has `one_at_a_time`. `forms` then has a single request part, such as a cookie, which
     /// identifies a customer's session instead of an idempotency key.
     pub is_session: bool,
@@ -189,7 +197,8 @@ pub enum UpstreamKey {
     /// The upstream key in `Idempotency-Operation` and in the rule's own header, but never in
     /// `Idempotency-Key` or `X-Idempotency-Key`. Caddy, Traefik and other Go proxies repeat requests with these.
     Operation,
-    /// The client's own key in its own header. Its `Idempotency-Key` passes unchanged.
+    /// The client's own key in its own header. Its `Idempotency-Key` and `Accept-Encoding` pass unchanged, so
+    /// that its signature stays valid.
     Client,
 }
 
@@ -235,7 +244,8 @@ pub enum MissingClient {
     /// The request is rejected.
     #[default]
     Reject,
-    /// All callers without a name count as one client, and can get each other's responses.
+    /// All callers without a name count as one client. Only a request with the first one's credentials gets
+    /// its response.
     Anonymous,
     /// The request passes unguarded, and its response has `Idempotency-Status: bypassed`.
     Bypass,
@@ -291,12 +301,11 @@ pub enum OnStateFailure {
 }
 
 /// What happens after the store has lost data.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnStoreLoss {
     /// Requests run. A retry of a key that the store has lost runs again.
-    #[default]
     Continue,
     /// No request runs. Stored responses are still replayed.
     Reject,
@@ -369,6 +378,12 @@ pub enum NoStore {
 // === impl KeyRule ===
 
 impl KeyRule {
+    /// Which key the upstream gets with this `body`.
+    #[must_use]
+    pub const fn upstream_for(&self, body: &[u8]) -> UpstreamKey {
+        if body.is_empty() { self.upstream_without_body } else { self.upstream }
+    }
+
     /// Whether the key can depend on the body.
     #[must_use]
     pub fn reads_body(&self) -> bool {
@@ -481,15 +496,6 @@ impl Rule {
     #[must_use]
     pub const fn may_pass_on(&self) -> bool {
         self.matches.when.is_some() || self.key.is_session
-    }
-
-    /// Whether only a request with the first one's credential counts as its retry.
-    #[must_use]
-    pub fn compares_credential(&self) -> bool {
-        let is_credential =
-            |name: &String| name.starts_with("cookie:") || is_credential_header(name);
-        let recipe = self.fingerprints.first().filter(|recipe| recipe.body != BodyMode::Ignore);
-        recipe.is_some_and(|recipe| recipe.headers.iter().any(is_credential))
     }
 
     /// Whether the rule guards webhooks or other events.

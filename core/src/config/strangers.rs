@@ -1,7 +1,7 @@
 //! Which requests of a rule come from *strangers*: callers without authentication, as with
 //! webhooks. The store [limits their keys](crate::retention::strangers).
 
-use super::{ClientName, MissingClient, Rule};
+use super::{ClientName, Rule};
 use crate::record::{Strangers, Terms};
 
 impl Rule {
@@ -23,24 +23,15 @@ impl Rule {
         }
 
         let are_events = self.is_for_events();
-        let is_fixed = matches!(self.client.name, ClientName::Fixed(_));
         // A webhook's client header is no authentication: senders name their account in it, and
         // anyone can set it.
         let is_named_by_sender = are_events && matches!(self.client.name, ClientName::Header(_));
-
-        let name_without_realm = match &self.client.realm {
-            Some(realm) => client.strip_prefix(realm).and_then(|rest| rest.strip_prefix(':')),
-            None => Some(client),
-        };
-        // Under `missing: anonymous`, a request without a client's name gets the empty name.
-        let is_anonymous =
-            self.client.missing == MissingClient::Anonymous && name_without_realm == Some("");
 
         // Whether the caller surely has no authentication. A rule for payments with one shared
         // client may be behind an authentication that the filter cannot see.
         let is_certain = match self.open_to_strangers {
             Some(true) => true,
-            None if is_fixed || is_anonymous => are_events,
+            None if self.client.is_shared(client) => are_events,
             None if is_named_by_sender => false,
             Some(false) | None => return None,
         };

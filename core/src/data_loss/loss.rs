@@ -36,6 +36,10 @@ pub struct Loss {
     /// servers know.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_eviction: bool,
+    /// Whether the loss also stops the rules that leave `on_store_loss` out. Releases up to 0.9.0
+    /// let these rules go on, so nobody had to acknowledge their losses.
+    #[serde(default)]
+    pub stops_by_default: bool,
 }
 
 /// How a store's data loss was detected.
@@ -63,6 +67,7 @@ impl Loss {
             is_restored: false,
             acknowledged: false,
             is_eviction: false,
+            stops_by_default: true,
         }
     }
 
@@ -77,11 +82,19 @@ impl Loss {
         self.only.as_ref().is_none_or(|only| only.contains(namespace))
     }
 
+    /// Whether the loss stops a rule with `on_store_loss: reject` in `namespace`. `is_default` says
+    /// that the rule leaves this field out.
+    #[must_use]
+    pub fn stops(&self, namespace: &str, is_default: bool) -> bool {
+        self.affects(namespace) && (self.stops_by_default || !is_default)
+    }
+
     /// One loss that spans both. Store and cause are those of the loss that begins first.
     pub(super) fn merge(self, other: Self) -> Self {
         let earlier = if self.from_us < other.from_us { &self } else { &other };
         let Self { store, cause, from_us, is_eviction, .. } = *earlier;
         let until_us = self.until_us.max(other.until_us);
+        let stops_by_default = self.stops_by_default || other.stops_by_default;
 
         // `None` stands for all namespaces, so it wins.
         let only = match (self.only, other.only) {
@@ -90,6 +103,23 @@ impl Loss {
             }
             (None, _) | (_, None) => None,
         };
-        Self { only, is_eviction, ..Self::new(store, cause, from_us, until_us) }
+        Self { only, is_eviction, stops_by_default, ..Self::new(store, cause, from_us, until_us) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loss_in_the_old_format_stops_only_rules_that_ask_for_it_until_there_is_another() {
+        let new = Loss::new(1, Cause::Empty, 2, 3);
+        let mut stored = serde_json::to_value(&new).unwrap();
+        stored.as_object_mut().unwrap().remove("stops_by_default");
+        let old: Loss = serde_json::from_value(stored).unwrap();
+
+        assert!(new.stops("shop", true));
+        assert!(old.stops("shop", false) && !old.stops("shop", true));
+        assert!(old.merge(new).stops("shop", true));
     }
 }

@@ -41,6 +41,11 @@ pub(super) struct Normalized {
 }
 
 impl Format {
+    /// The format that a rule writes for this one.
+    pub(super) const fn as_written(self) -> Self {
+        if let Self::MultipartByParts = self { Self::Multipart } else { self }
+    }
+
     /// The normalized content type and body. `None` if the body has another format, or cannot be
     /// normalized safely. `coding` is its `Content-Encoding`, and `excluded` are the form fields to
     /// leave out.
@@ -135,16 +140,24 @@ fn decoded_field(field: &[u8]) -> (Vec<u8>, Option<Vec<u8>>) {
     (name, halves.next())
 }
 
+impl Parts<'_> {
+    /// Whether the body is declared as multipart.
+    #[must_use]
+    pub fn is_multipart(&self) -> bool {
+        let start = self.content_type.trim_ascii_start().first_chunk::<10>();
+        start.is_some_and(|start| start.eq_ignore_ascii_case(b"multipart/"))
+    }
+}
+
 /// Whether the body needs [`Format::MultipartByParts`], because [`Format::Multipart`] cannot fully normalize it.
 pub(crate) fn needs_parts(request: &Parts<'_>, excluded: &[String]) -> bool {
     let Parts { content_type, content_encoding, body, .. } = *request;
-    let media_type = media_type(content_type);
-    if !media_type.starts_with(b"multipart/") || !content_encoding.is_empty() {
+    if !request.is_multipart() || !content_encoding.is_empty() {
         return false;
     }
 
-    let is_upload =
-        media_type == b"multipart/form-data" && split_type_if_small(content_type, body).is_some();
+    let is_upload = media_type(content_type) == b"multipart/form-data"
+        && split_type_if_small(content_type, body).is_some();
     !is_upload || !multipart::is_flat(content_type, body, excluded)
 }
 

@@ -10,8 +10,8 @@ use sha2::{Digest, Sha256};
 
 use super::json::{self, Numbers};
 use super::{
-    BodyMode, DottedNames, HostMode, LARGE_BYTES, Parts, Recipe, RequestDigest, VERSION_IGNORE,
-    VERSION_JSON, VERSION_LARGE, VERSION_RAW, VERSION_VALUES, cookie_values, query,
+    BodyMode, DottedNames, Format, HostMode, LARGE_BYTES, Parts, Recipe, RequestDigest,
+    VERSION_IGNORE, VERSION_JSON, VERSION_LARGE, VERSION_RAW, VERSION_VALUES, cookie_values, query,
 };
 
 /// The hash input for a request's fingerprint. The host is left out, and added when the digest is
@@ -80,11 +80,11 @@ impl Recipe {
     /// Builds the fingerprint's hash input for each of `recipes`. Recipes with the same body
     /// settings share one pass over the body.
     #[must_use]
-    pub fn frame_all(recipes: &[Cow<'_, Self>], request: &Parts<'_>) -> Vec<Framed> {
+    pub fn frame_all(recipes: &[Self], request: &Parts<'_>) -> Vec<Framed> {
         let mut bodies = Vec::<(Self, Option<HashedBody<'_>>)>::new();
         let mut frames = Vec::with_capacity(recipes.len());
         for recipe in recipes {
-            let for_body = recipe.for_body();
+            let for_body = recipe.for_body(request);
             if let Some((_, body)) = bodies.iter().find(|(known, _)| *known == for_body) {
                 frames.push(recipe.frame(request, body.as_ref()));
             } else {
@@ -96,15 +96,17 @@ impl Recipe {
         frames
     }
 
-    /// A copy with only the fingerprint's body settings, and defaults for headers, query and host.
-    fn for_body(&self) -> Self {
+    /// A copy with only the settings that decide how the body of `request` is hashed.
+    fn for_body(&self, request: &Parts<'_>) -> Self {
+        let applies =
+            |format: &Format| format.as_written() != Format::Multipart || request.is_multipart();
         Self {
-            headers: Vec::new(),
-            query_exclude: Vec::new(),
-            host: HostMode::default(),
+            body: self.body,
+            body_exclude: self.body_exclude.clone(),
+            normalize: self.normalize.iter().copied().filter(applies).collect(),
             // This flag only changes the settings' checksum, and not how a body is hashed.
             dotted_names: DottedNames { is_in_checksum: false, ..self.dotted_names },
-            ..self.clone()
+            ..Self::default()
         }
     }
 
@@ -181,7 +183,7 @@ impl Recipe {
 
     /// Each value of the request's headers and cookies that are compared, with its name as the
     /// settings have it.
-    fn compared_headers<'a>(&'a self, request: &Parts<'a>) -> Vec<(&'a String, &'a [u8])> {
+    fn compared_headers<'a>(&'a self, request: &Parts<'a>) -> Vec<(&'a str, &'a [u8])> {
         let mut compared = Vec::new();
         for wanted in &self.headers {
             let cookie = wanted.strip_prefix("cookie:");
@@ -196,7 +198,14 @@ impl Recipe {
                 Some(name) => cookie_values(lines, name),
                 None => lines.collect(),
             };
-            compared.extend(values.into_iter().map(|value| (wanted, value)));
+            compared.extend(values.into_iter().map(|value| (wanted.as_str(), value)));
+        }
+
+        if let Some(implied) = &self.implied {
+            // No header has this name. So a request without `Sudo` never has the fingerprint that
+            // settings without implied headers give to a request with it.
+            compared.push(("", &[]));
+            compared.extend(implied.values(request.headers));
         }
         compared
     }

@@ -12,8 +12,10 @@
 //! rule can change while its keys are in use.
 
 mod cookie;
+mod credential;
 pub(crate) mod format;
 mod frame;
+mod implied;
 pub(crate) mod json;
 pub(crate) mod multipart;
 mod query;
@@ -21,8 +23,11 @@ mod recipe;
 mod secret;
 
 pub(crate) use cookie::{cookie_pairs, cookie_values};
+pub use credential::names_caller;
+pub(crate) use credential::{is_credential_header, is_credential_name};
 pub use format::Format;
 pub use frame::Framed;
+pub use implied::{Credentials, Implied, is_compared_by_default};
 pub(crate) use json::steps_in;
 pub use query::without as query_without;
 pub(crate) use query::{decoded, in_brackets};

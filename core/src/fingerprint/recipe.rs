@@ -4,7 +4,7 @@
 //! its recipe's checksum. If a retry's fingerprint differs, that tells a different request from a
 //! changed rule.
 
-use super::Format;
+use super::{Format, Implied};
 
 /// How bodies are compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -51,6 +51,10 @@ pub struct Recipe {
     pub body_exclude: Vec<String>,
     /// Body formats that are normalized before hashing, so that their encoding can differ in a retry. Sorted.
     pub normalize: Vec<Format>,
+    /// Whether the rule leaves `normalize` out. See [`Self::with_default_formats`].
+    pub has_default_formats: bool,
+    /// The headers that count besides `headers`. Only [`Self::with_implied`] sets this field.
+    pub implied: Option<Implied>,
     /// How `body_exclude` treats member names with a dot. Only [`Self::variants`] sets this field.
     pub dotted_names: DottedNames,
 }
@@ -91,8 +95,7 @@ impl Recipe {
     /// identical retry for a reused key.
     #[must_use]
     pub fn checksum(&self) -> u32 {
-        let Self { body, headers, query_exclude, host, body_exclude, normalize, dotted_names } =
-            self;
+        let Self { body, headers, query_exclude, host, body_exclude, normalize, .. } = self;
 
         let mut checksum = Fnv1a::new();
         // Each list ends its names with another byte, so that moving a name changes the checksum.
@@ -105,14 +108,22 @@ impl Recipe {
         checksum.add(&[*body as u8]);
 
         // Default settings add no bytes to the checksum, so stored checksums stay valid. The
-        // values are arbitrary, but distinct: 0xf8 and up for formats, 0xff and 0xf7 for the flags.
-        for format in normalize {
-            checksum.add(&[0xf8 | *format as u8]);
+        // values are arbitrary, but distinct: 0xf8 and up for formats, 0xf0 and up for credentials,
+        // 0xff and 0xf7 for the flags.
+        if let Some(implied) = &self.implied {
+            // The request chooses among the variants, so all of them count as one recipe.
+            let formats = normalize.iter().map(|format| 1 << format.as_written() as u8);
+            checksum
+                .add(&[0xf0 | implied.credentials as u8, formats.fold(0, |all, bit| all | bit)]);
+        } else {
+            for format in normalize {
+                checksum.add(&[0xf8 | *format as u8]);
+            }
         }
         if *host == HostMode::Ignore {
             checksum.add(&[0xff]);
         }
-        if dotted_names.is_in_checksum {
+        if self.dotted_names.is_in_checksum && self.implied.is_none() {
             checksum.add(&[0xf7]);
         }
 

@@ -50,14 +50,17 @@ impl Secret {
     /// Computes a request's fingerprint and the upstream's idempotency key with this secret.
     #[must_use]
     pub fn candidate(&self, identity: &Identity, digest: &RequestDigest) -> Candidate {
-        let fingerprint = Fingerprint {
-            version: digest.version,
-            secret: self.id.clone(),
-            digest: self.fingerprint(digest),
-        };
+        let fingerprint = self.fingerprint_of(digest);
         // `recipe` is the checksum of the fingerprint's settings. 0 means unknown: only the caller
         // knows the settings.
         Candidate { fingerprint, derived_key: self.derived_key(identity), recipe: 0 }
+    }
+
+    /// A request's fingerprint under this secret.
+    #[must_use]
+    pub fn fingerprint_of(&self, digest: &RequestDigest) -> Fingerprint {
+        let RequestDigest { version, .. } = *digest;
+        Fingerprint { version, secret: self.id.clone(), digest: self.fingerprint(digest) }
     }
 
     /// The keyed digest of a request.

@@ -1,5 +1,3 @@
-use std::borrow::Cow;
-
 use super::*;
 use crate::hex;
 use crate::key::identity::Identity;
@@ -53,8 +51,7 @@ fn computing_several_fingerprints_together_gives_the_same_digests_as_each_alone(
         Recipe { body_exclude: vec!["amount".to_owned()], ..json() },
         Recipe { body: BodyMode::JsonValues, ..json() },
         Recipe { body: BodyMode::Ignore, ..json() },
-    ]
-    .map(Cow::<Recipe>::Owned);
+    ];
     let headers = [("x-account".to_owned(), "acme".to_owned())];
     let large = format!("{{\"amount\": 1.0, \"note\": \"{}\"}}", "x".repeat(LARGE_BYTES));
     for body in [BASE.body, large.as_bytes()] {

@@ -195,6 +195,12 @@ fn fit_of_field(field: Option<&Field>, choices: &[Choice]) -> Fit {
         }
         // `Nested(None)` has no list of texts, so `contains` cannot be checked: see the last arm.
         Some(Field::Nested(None)) if searched(choices).next().is_none() => false,
+        // A test for presence does not read the text.
+        Some(Field::Unread(FieldError::NotText))
+            if choices.iter().all(|it| it.text().is_none()) =>
+        {
+            choices.contains(&Choice::Present(true))
+        }
         // `Invalid` means that the path leads nowhere, as `order.id` in `{"order": 7}`.
         Some(Field::Missing | Field::Unread(FieldError::Invalid)) => {
             choices.contains(&Choice::Present(false))

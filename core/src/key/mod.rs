@@ -114,6 +114,12 @@ pub enum FieldError {
     /// The body is not what its content type says, so it may have a key that only the service finds.
     #[error("the body is not valid JSON, a valid form or valid multipart. Correct the body")]
     Malformed,
+    /// The field has a byte that is invalid in the body's charset.
+    #[error(
+        "the field has a byte that is invalid in the body's charset. Send UTF-8, or name your \
+         charset in `Content-Type`"
+    )]
+    NotText,
     /// The filter cannot decompress the body.
     #[error(
         "the body is damaged, or is compressed with something else than gzip or deflate. Send it \

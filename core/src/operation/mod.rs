@@ -108,6 +108,14 @@ pub struct Claim {
     /// Whether the request must not run while the store has a data loss that no operator has
     /// acknowledged.
     pub heeds_loss: bool,
+    /// Whether `heeds_loss` is only the rule's default. See
+    /// [`Loss::stops_by_default`](crate::data_loss::Loss::stops_by_default).
+    pub has_default_loss: bool,
+
+    // Invalid requests.
+    /// Whether the request must not run, and only asks for what an earlier one has left. If it would
+    /// run, it gets [`Verdict::Spent`].
+    pub only_looks: bool,
 
     // Redirects.
     /// Digests of the request's [method, URL and body](crate::request::redirect::Delivery), to
@@ -270,6 +278,23 @@ pub enum Timing {
     HungUp,
     /// The call ended after its timeout, while the gateway waited for a late answer.
     Late,
+}
+
+impl Event {
+    /// The fence of the attempt that this reports, if Envoy has sent that attempt more than once.
+    pub(crate) const fn resent_attempt(&self) -> Option<Fence> {
+        match self {
+            Self::Filter { event: FilterEvent::Complete { ticket, .. }, .. }
+                if ticket.subject.is_resent =>
+            {
+                Some(ticket.fence)
+            }
+            Self::Filter { event: FilterEvent::Fail(fail), .. } if fail.subject.is_resent => {
+                fail.fence
+            }
+            Self::Filter { .. } | Self::Operator { .. } => None,
+        }
+    }
 }
 
 impl FilterEvent {

@@ -41,6 +41,8 @@ pub enum Cause {
     Contradiction,
     /// The request ran again because the store had lost its key.
     DataLoss,
+    /// Envoy has sent one attempt to the service more than once.
+    Resent,
     /// A retry ran after an operator's release. Not counted as a duplicate, because the operator
     /// said it was safe.
     Release,
@@ -106,14 +108,17 @@ impl Finding {
         now: StoreTime,
     ) -> Option<Self> {
         let record = step.record.as_ref()?;
-        if record.subject.is_session {
-            // `session::Entry` finds the duplicates of a session.
-            return None;
-        }
-
         if let Some(second_payment) = Self::of_order(record, now) {
             return Some(second_payment);
         }
+        if let Some(fence) = event.resent_attempt() {
+            return Some(Self { cause: Cause::Resent, fence, at: StoreTime(fence.0).min(now) });
+        }
+        if record.subject.is_session {
+            // `session::Entry` finds the other duplicates of a session.
+            return None;
+        }
+
         if let Reply::Claimed(claimed) = &step.reply {
             return match cause_of_retry(claimed, release, step) {
                 Some(cause) => Some(Self::of_latest_attempt(record, cause, now)),
@@ -245,7 +250,8 @@ impl Finding {
         }
 
         let unauthenticated = record.terms.strangers?;
-        let is_retry = matches!(self.cause, Cause::UnknownOutcome | Cause::GatewayLost);
+        let is_retry =
+            matches!(self.cause, Cause::UnknownOutcome | Cause::GatewayLost | Cause::Resent);
         if is_retry && unauthenticated.limits(Leftover::Failed) {
             Some(unauthenticated.keys_max.div_ceil(KEYS_PER_DAILY_ENTRY))
         } else {

@@ -139,6 +139,11 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     }
     observed::replay_only_stored_responses(&mut step.reply);
 
+    // A repeated report changes nothing, so the resend counts once.
+    if step.changed && step.counts.suspected_duplicates == 0 && event.resent_attempt().is_some() {
+        step.counts.add(Counter::SuspectedDuplicates, 1);
+    }
+
     if let Some(expiry_counts) = expiry_counts {
         // The expired record leaves the store, even if the event itself has changed nothing.
         step.changed = true;

@@ -102,7 +102,9 @@ pub(super) fn encode_claim(claim: Claim) -> wire::Claim {
         budget: encode_budget(claim.budget),
         waited: claim.waited,
         age_us: claim.age_us,
-        heeds_loss: claim.heeds_loss,
+        heeds_loss: claim.heeds_loss && !claim.has_default_loss,
+        heeds_loss_by_default: claim.heeds_loss && claim.has_default_loss,
+        only_looks: claim.only_looks,
         deliveries,
     }
 }
@@ -136,7 +138,9 @@ pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
         budget: decode_budget(claim.budget)?,
         waited: claim.waited,
         age_us: claim.age_us,
-        heeds_loss: claim.heeds_loss,
+        heeds_loss: claim.heeds_loss || claim.heeds_loss_by_default,
+        has_default_loss: claim.heeds_loss_by_default,
+        only_looks: claim.only_looks,
         deliveries: deliveries.collect::<Decoded<_>>()?,
         omits_deliveries,
     })

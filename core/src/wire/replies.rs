@@ -33,7 +33,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
         Reply::Gone => wire::result::Kind::Gone(wire::Gone {}),
         Reply::Void => wire::result::Kind::Void(wire::Void {}),
         Reply::Suspended => wire::result::Kind::Failed(wire::Failed {
-            why: "the store has lost data, and the rule's `on_store_loss` is `reject`. See \
+            why: "the store has lost data, so no request runs until an operator has looked. See \
                   `latchkey store check`"
                 .to_owned(),
             ..wire::Failed::default()

@@ -337,6 +337,12 @@ pub struct Claim {
     /// Under `one_at_a_time`: how long ago the request arrived at its gateway.
     #[prost(uint64, tag = "11")]
     pub age_us: u64,
+    /// As `heeds_loss`, for a rule that leaves `on_store_loss` out.
+    #[prost(bool, tag = "12")]
+    pub heeds_loss_by_default: bool,
+    /// Whether the request must not run, and only asks for what an earlier one has left.
+    #[prost(bool, tag = "13")]
+    pub only_looks: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Budget {
@@ -525,6 +531,9 @@ pub struct Subject {
     /// Whether the fingerprint covers a credential.
     #[prost(bool, tag = "18")]
     pub compares_credential: bool,
+    /// In a report: whether Envoy has sent the attempt to the service more than once.
+    #[prost(bool, tag = "19")]
+    pub is_resent: bool,
 }
 /// What decides how a request under `one_at_a_time` affects the other requests of its session.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

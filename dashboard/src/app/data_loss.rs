@@ -37,9 +37,9 @@ fn LossNotice(app: App, loss: StoreLoss) -> impl IntoView {
 
     let detail = format!(
         "{}. Retries of these requests can run again. Restore your latest backup, and tell the \
-         owners of your services. Rules that reject requests after a loss run them again when you \
-         acknowledge it.",
-        loss.cause
+         owners of your services. {}",
+        loss.cause,
+        loss.consequence()
     );
     let form = app.may_change().then(|| view! { <AcknowledgeForm app until_us=loss.until_us /> });
 

@@ -29,9 +29,9 @@ impl Loss {
 
 /// The rule's current naming, followed by the earlier namings in its `previous`.
 pub(super) fn all(config: &Config, rule: &Rule) -> Vec<Previous> {
-    let Rule { key, client, fingerprints, once_per, previous, .. } = rule.clone();
+    let Rule { key, client, fingerprints, once_per, charset, previous, .. } = rule.clone();
     let namespace = config.namespace.clone();
-    let present = Previous { namespace, key, client, fingerprints, once_per };
+    let present = Previous { namespace, key, client, fingerprints, once_per, charset };
 
     let mut namings = vec![present];
     for mut entry in previous {
@@ -145,6 +145,7 @@ impl Retry<'_> {
             ("key.body", old.key.body != new.key.body),
             ("key.parts", !keeps_parts(&old.key, &new.key)),
             ("key.syntax", reads_other_key),
+            ("charset", old.key.reads_body() && old.charset != new.charset),
         ];
         owner_changes(old, new).into_iter().chain(differing(fields)).collect()
     }
@@ -221,6 +222,7 @@ fn forgotten(fields: &[&'static str]) -> Option<Loss> {
         ["client"] => "retries run again, unless each client keeps its name",
         ["client.missing"] => "retries of clients without a name run again",
         ["key.body"] => "retries run again or get 400, unless both places have the same key",
+        ["charset"] => "retries with keys outside ASCII run again, or get 400",
         ["key.syntax"] => "retries with keys in quotes run again",
         _ => "retries run again",
     };
@@ -249,12 +251,17 @@ pub(super) fn finds_marks(previous: &[Previous], new: &[Previous]) -> bool {
 
 /// Whether `naming` can still compute a fingerprint by this recipe.
 pub(super) fn knows(naming: &Previous, recipe: &Recipe) -> bool {
-    naming.fingerprints.iter().any(|known| is_same(known, recipe))
+    naming.fingerprints.iter().any(|known| {
+        // With the default of `normalize`, the filter also compares a body's bytes.
+        is_same(known, recipe)
+            || is_same(&Recipe { has_default_formats: false, ..known.clone() }, recipe)
+    })
 }
 
 /// Compares two recipes, whatever the order of their `query_exclude`.
 fn is_same(one: &Recipe, other: &Recipe) -> bool {
-    let without_excluded = |recipe: &Recipe| Recipe { query_exclude: Vec::new(), ..recipe.clone() };
+    let without_excluded =
+        |recipe: &Recipe| Recipe { query_exclude: Vec::new(), ..recipe.with_default_formats() };
     without_excluded(one) == without_excluded(other)
         && BTreeSet::from_iter(&one.query_exclude) == BTreeSet::from_iter(&other.query_exclude)
 }

@@ -114,7 +114,7 @@ pub(super) fn not_covered(to: usize, example: &str, report: &mut Report<'_>) {
          this change, such as for {example}"
     );
     let instead = "upgrade all servers first, and then change all gateways quickly. Keep your \
-                   service's own check for earlier orders";
+                   service's own check for earlier orders. A PUT or DELETE needs `match.methods`";
     report.add(Lint::OrdersNotCovered, &format!("rules[{to}].once_per"), what, instead);
 }
 
@@ -122,6 +122,7 @@ pub(super) fn not_covered(to: usize, example: &str, report: &mut Report<'_>) {
 fn reopened(fields: &[&str], keys: String, moved: &Move, to: usize, report: &mut Report<'_>) {
     let unless = match fields {
         ["client"] => ", unless each client keeps its name",
+        ["charset"] => ", unless its id is ASCII",
         ["once_per"] => ", unless the new parts have the same values",
         _ => "",
     };
@@ -148,6 +149,10 @@ pub(super) fn finds(new: &[Previous], old: &Previous) -> bool {
 /// The fields that give an order another name. The key and the rule's own name are not among them.
 fn changes(old: &Previous, new: &Previous) -> Vec<&'static str> {
     let mut fields = naming::owner_changes(old, new);
+    let mut parts = old.once_per.iter().flat_map(|order| &order.parts);
+    if old.charset != new.charset && parts.any(|part| part.path().is_some()) {
+        fields.push("charset");
+    }
     match (&old.once_per, &new.once_per) {
         (Some(old), Some(new)) => {
             if old.parts != new.parts {

@@ -37,7 +37,8 @@ type ReportDropped<'a> = dyn FnMut(&str, Value, &str) + 'a;
 
 /// Compares the settings that matter even if the old rule only observes. `written` is its JSON.
 fn check_settings(old: &Rule, new: &Rule, written: &Value, dropped: &mut ReportDropped<'_>) {
-    if old.heeds_loss && !new.heeds_loss {
+    // If the default has changed with another field, the finding about that field is enough.
+    if old.heeds_loss && !new.heeds_loss && !(old.has_default_loss && new.has_default_loss) {
         dropped("on_store_loss", json!("reject"), "retries run again if the store loses keys");
     }
     if old.on_state_failure == OnStateFailure::Reject
@@ -55,7 +56,7 @@ fn check_settings(old: &Rule, new: &Rule, written: &Value, dropped: &mut ReportD
     if old.terms.second_person && !new.terms.second_person {
         dropped("second_person", json!(true), "one operator alone can release a key");
     }
-    if new.cooldown_s < old.cooldown_s {
+    if new.key.is_session && new.cooldown_s < old.cooldown_s {
         dropped("cooldown_s", json!(old.cooldown_s), "a session can pay again sooner");
     }
     if !written["label"].is_null() && new.label.is_empty() && new.once_per.is_none() {
@@ -97,6 +98,17 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
             "requests without a rule pass",
             instead,
         );
+    }
+
+    let has_other_kind = new.once_per.is_some() || !new.has_implied_headers();
+    let mut keyed = old.matches.keyed_methods().iter();
+    if old.mode == RuleMode::Enforce
+        && !has_other_kind
+        && keyed.any(|method| new.matches.all_methods().all(|own| own != *method))
+    {
+        let what = "retries of a PUT or DELETE run again";
+        let instead = format!("leave `match.methods` out of the rule `{}`", new.name);
+        report.add(Lint::ProtectionDropped, &format!("rules[{to}].match.methods"), what, &instead);
     }
 
     let mut dropped = |field: &str, value: Value, what: &str| {

@@ -12,7 +12,7 @@ use super::{Findings, Version};
 use crate::finding::{Finding, Fix};
 
 /// The fields of a rule that an entry of `previous` can have.
-const FIELDS: [&str; 5] = ["profile", "source", "key", "client", "fingerprint"];
+const FIELDS: [&str; 6] = ["profile", "source", "key", "client", "charset", "fingerprint"];
 
 /// An entry needs these too if both rules have `once_per`.
 const ORDER_FIELDS: [&str; 2] = ["once_per", "orders"];

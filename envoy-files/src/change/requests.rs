@@ -296,7 +296,17 @@ impl Request<'_> {
     fn handlings(&self, config: &Config, routes: &[&Choice<'_>]) -> Vec<Handling> {
         let named = self.route(routes).and_then(|route| route.rule);
         let [method, host, path] = [self.method, self.host, self.path].map(str::as_bytes);
-        handlings(config, named, &Target::new(vec![method], host, path))
+        let target = Target::new(vec![method], host, path);
+        let mut all = handlings(config, named, &target);
+
+        // Only a request with a key has stored anything, so a rule for such a PUT or DELETE counts.
+        if named.is_none()
+            && let Some(last @ Handling::Pass) = all.last_mut()
+            && let Some((index, _)) = config.rules_for_key(&target).first()
+        {
+            *last = Handling::Rule(*index);
+        }
+        all
     }
 }
 

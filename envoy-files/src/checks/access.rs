@@ -24,7 +24,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         case.config.rules.iter().partition(|rule| rule.is_for_events());
     let filters = case.guard.manager.node.path_of("http_filters");
     for rule in &others {
-        if !is_judged_elsewhere(case, rule) && !leaves_logins_to_service(rule) {
+        let is_choice = rule.key.is_session || rule.names_credential();
+        if !is_judged_elsewhere(case, rule) && !(is_choice && leaves_logins_to_service(rule)) {
             check_rule(case, rule, &filters, found);
         }
     }
@@ -59,6 +60,17 @@ fn check_rule(case: &Case<'_>, rule: &Rule, filters: &str, found: &mut Findings)
         }
         return;
     };
+
+    if leaves_logins_to_service(rule) {
+        let what = format!(
+            "Envoy does not authenticate the callers of the rule `{}`, and it is unknown whether \
+             your service does",
+            rule.name
+        );
+        let instead = "no change if its login is a cookie, or a header such as `Authorization` or \
+                       `X-Api-Key`. List any other in `fingerprint.headers`";
+        return found.add(Lint::NotJudged, case.place(&path), what, instead);
+    }
 
     // If no filter authenticates, but a `jwt_authn` exists whose rules leave these requests out,
     // point at that filter.

@@ -64,6 +64,7 @@ fn has_method(rule: &Rule, request: &Request<'_>) -> bool {
 fn has_path(rule: &Rule, path: &PathMatch, request: &Request<'_>) -> bool {
     let only = Match {
         methods: vec![request.method.to_owned()],
+        has_keyed_methods: false,
         hosts: Vec::new(),
         paths: vec![path.clone()],
         ignore_case: rule.matches.ignore_case,

@@ -12,7 +12,7 @@ use crate::checks::{
 };
 use crate::edit::Change;
 use crate::lint::Lint;
-use crate::write::client_headers;
+use crate::rules::client_headers;
 
 pub(super) fn plan(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
     let proxy = request.client_header_set_by.as_deref();

@@ -180,7 +180,7 @@ fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
     }
 }
 
-/// The rules after `changes`, with how long a duplicate waits if the user has left that open.
+/// The rules after `changes`, with waits that fit their timeouts.
 /// Explains the result in `plan`.
 fn final_rules(
     target: &Target<'_>,

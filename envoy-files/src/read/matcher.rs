@@ -69,7 +69,7 @@ struct MethodTest<'a> {
 /// How many of the rule's requests for `path` match this route. `None` stands for any path.
 pub(crate) fn overlap(route: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> Overlap {
     let Some(matcher) = Matcher::of(route) else { return Overlap::Some };
-    let methods = &rule.matches.methods;
+    let methods: Vec<_> = rule.matches.all_methods().collect();
     let taken = methods.iter().filter(|method| matcher.has_method(method)).count();
     let by_method = Overlap::new(taken == methods.len() && !matcher.has_conditions, taken > 0);
     by_method.min(matcher.by_path(path, rule.matches.ignore_case))

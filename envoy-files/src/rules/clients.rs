@@ -1,11 +1,11 @@
 //! `latchkey check`: finds mistakes in how a rule identifies clients.
 //!
 //! A rule's `client` says where a caller's name comes from. Keys are stored for each name, so a
-//! name that changes hides a client's keys, and a shared name shares its responses.
+//! name that changes hides a client's keys, and a shared name shares its keys.
 
 use latchkey_core::config::{ClientName, ClientRule, MissingClient, Rule};
 
-use super::logins::{OWN_LOGINS, leaves_logins_to_service};
+use super::logins::OWN_LOGINS;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
@@ -57,22 +57,6 @@ fn check_client(
              {OWN_LOGINS}"
         );
         found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
-    }
-
-    // With a fixed name, all callers count as one client. That is intended for webhooks, which have
-    // one sender for each rule.
-    if let ClientName::Fixed(name) = &client.name
-        && !rule.is_for_events()
-        && !leaves_logins_to_service(rule)
-        // With `once_per`, the lint `order-numbers-guessable` reports the current client.
-        && (rule.once_per.is_none() || *client != rule.client)
-    {
-        let what = format!("all clients of the rule `{}` are `{name}`", rule.name);
-        let instead = format!(
-            "no change if there is one client, otherwise `client.header` or `client.jwt_claim`. \
-             {OWN_LOGINS}"
-        );
-        found.add(Lint::ClientsAreOne, place(".client.fixed"), what, instead);
     }
 
     if client.missing == MissingClient::Anonymous && !rule.key.is_session {
@@ -133,4 +117,12 @@ pub(crate) fn may_share_names(own: &ClientRule, theirs: &ClientRule) -> bool {
         && is_from_request(theirs)
         && own.realm == theirs.realm
         && own.name != theirs.name
+}
+
+/// All headers from which this rule reads a client's name, also under its `previous` settings.
+pub(crate) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
+    rule.clients().filter_map(|client| match &client.name {
+        ClientName::Header(name) => Some(name.as_str()),
+        ClientName::JwtClaim { .. } | ClientName::UriSan | ClientName::Fixed(_) => None,
+    })
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
-use crate::rules::{fit_waits_to_timeouts, has_shared_client};
+use crate::rules::fit_waits_to_timeouts;
 
 const UNCLEAR_ORDERS: &str = "another rule already has `once_per`, so write this one into \
                               rules.json. Rules that pay the same orders need the same name in \
@@ -105,7 +105,7 @@ impl OrderFlags {
     /// requests. With `once_per` and one client name for all callers, the filter demands that in
     /// `open_to_strangers`. The finding `order-numbers-guessable` then warns the user.
     fn must_declare_strangers(&self, rule: &Rule) -> bool {
-        let is_client_shared = has_shared_client(rule) || !self.credentials.is_empty();
+        let is_client_shared = rule.client.may_be_shared() || !self.credentials.is_empty();
         is_client_shared && rule.open_to_strangers.is_none()
     }
 

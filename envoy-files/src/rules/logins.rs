@@ -5,7 +5,8 @@ use latchkey_core::config::{ClientName, Rule};
 
 /// The end of each advice that asks for an authentication filter.
 pub(crate) const OWN_LOGINS: &str = "If your service checks logins itself, let Envoy ask it who \
-    calls, or use `client.fixed` with the credential in `fingerprint.headers`: see \
+    calls, or use `client.fixed`. A form or an order also needs its login cookie in \
+    `fingerprint.headers`: see \
     docs/identify.md#your-service-checks-logins";
 
 /// Whether the rule keeps callers' responses apart without an authentication filter.

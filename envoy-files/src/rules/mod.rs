@@ -14,7 +14,6 @@ mod logins;
 mod losses;
 mod orders;
 mod parts;
-mod proxies;
 mod questions;
 mod sessions;
 mod waits;
@@ -28,10 +27,9 @@ use serde_json::Value;
 
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
-pub(crate) use clients::may_share_names;
+pub(crate) use clients::{client_headers, may_share_names};
 pub(crate) use covering::covers;
 pub(crate) use logins::{OWN_LOGINS, leaves_logins_to_service};
-pub(crate) use orders::has_shared_client;
 pub(crate) use waits::{fit_waits_to_timeouts, new_wait_ms};
 
 /// Checks the rules, which were read from `text`. `place` returns the place of a field.
@@ -59,18 +57,17 @@ pub(crate) fn check(
         effect::check(config, rule, written, &place, found);
         orders::check(rule, written, &place, found);
         parts::check(rule, written, &place, found);
-        sessions::check(rule, later, &place, found);
-        check_defaults(rule, written, &place, found);
+        sessions::check(rule, written, later, &place, found);
+        check_optional_key(rule, written, &place, found);
         endpoint_check(rule, &place, found);
-        proxies::check(rule, &place, found);
         questions::check(rule, &place, found);
         check_state_failure(rule, &place, found);
         check_shadowed(earlier, rule, &place, found);
     }
 }
 
-/// Finds omitted fields whose defaults may surprise. `written` is the rule without its defaults.
-fn check_defaults(
+/// Finds a profile or source that lets requests without a key pass. `written` is the rule without its defaults.
+fn check_optional_key(
     rule: &Rule,
     written: &Value,
     place: &dyn Fn(&str) -> Place,
@@ -81,13 +78,6 @@ fn check_defaults(
         let instead =
             r#"`"required": true` to reject requests without a key, or `false` to let them pass"#;
         found.add(Lint::KeyOptionalByDefault, place(".key"), what, instead);
-    }
-
-    // Sessions and events wait by default.
-    if rule.on_conflict.wait_ms == 0 && written["on_conflict"].is_null() {
-        let what = format!("the rule `{}` does not say whether a duplicate waits", rule.name);
-        let instead = r#"`"on_conflict": { "wait": {} }`, or `reject` for a 409 at once"#;
-        found.add(Lint::ConflictChoiceMissing, place(".on_conflict"), what, instead);
     }
 }
 
@@ -158,9 +148,7 @@ fn check_fingerprint(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Fin
         && !recipe.body_exclude.iter().any(|field| field == "id")
     {
         let what = format!("the rule `{}` seems to guard JSON-RPC, and compares `id`", rule.name);
-        let instead = format!(
-            r#"`"body": "json", "body_exclude": ["id"]`, once all gateways have this version. {KEEP}"#
-        );
+        let instead = format!(r#"`"body": "json", "body_exclude": ["id"]`. {KEEP}"#);
         found.add(Lint::RpcIdCompared, place(".fingerprint"), what, instead);
     }
 }

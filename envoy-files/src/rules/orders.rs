@@ -2,7 +2,7 @@
 //! if callers can block each other's orders by guessing their numbers, and how long orders are
 //! stored by default.
 
-use latchkey_core::config::{ClientName, MissingClient, Rule};
+use latchkey_core::config::Rule;
 use latchkey_core::time::DAY_US;
 use serde_json::Value;
 
@@ -22,7 +22,7 @@ pub(super) fn check(
     }
 
     let name = &rule.name;
-    if has_shared_client(rule) {
+    if rule.client.may_be_shared() {
         let mut what = format!(
             "callers of the rule `{name}` share one client name, so whoever guesses an order's \
              number can block that order"
@@ -31,8 +31,8 @@ pub(super) fn check(
             "random order numbers that your service makes, or a client name for each shopper"
                 .to_owned();
         if !rule.compares_credential() {
-            what += ". A stranger who repeats its request gets the stored response, without a key \
-                     or your service's login";
+            what += ". If your service's login is a cookie, a stranger who repeats the request \
+                     gets the stored response";
             instead += &format!(". {OWN_LOGINS}");
         }
         found.add(Lint::OrderNumbersGuessable, place(".once_per"), what, instead);
@@ -46,10 +46,4 @@ pub(super) fn check(
                        order can be paid again";
         found.add(Lint::OrdersNeedStorage, place(".once_per"), what, instead);
     }
-}
-
-/// Whether several callers can have one client name, and so share their orders.
-pub(crate) fn has_shared_client(rule: &Rule) -> bool {
-    matches!(rule.client.name, ClientName::Fixed(_))
-        || rule.client.missing == MissingClient::Anonymous
 }

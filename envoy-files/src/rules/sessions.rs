@@ -8,16 +8,17 @@
 use latchkey_core::config::{Execute, Match, Part, PathMatch, Rule, RuleMode};
 use latchkey_core::http::classify::Word;
 use latchkey_core::http::condition::Choice;
+use serde_json::Value;
 
 use super::covering::{covers, covers_host, covers_path, has_path};
-use super::orders::has_shared_client;
 use super::passes_without_key;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
-/// `later` has the rules after `rule`.
+/// `written` is the rule without its defaults, and `later` has the rules after it.
 pub(super) fn check(
     rule: &Rule,
+    written: &Value,
     later: &[Rule],
     place: &dyn Fn(&str) -> Place,
     found: &mut Findings,
@@ -25,7 +26,7 @@ pub(super) fn check(
     let Some(part) = rule.one_at_a_time() else { return };
     let name = &rule.name;
 
-    if !part.is_credential() && has_shared_client(rule) && !rule.compares_credential() {
+    if !part.is_credential() && rule.client.may_be_shared() && !rule.compares_credential() {
         let what = format!("only `{part}` keeps the callers of the rule `{name}` apart");
         let instead = "a value that is random and secret, such as the session's cookie";
         found.add(Lint::SessionGuessable, place(".one_at_a_time"), what, instead);
@@ -56,12 +57,15 @@ pub(super) fn check(
 
     if rule.cooldown_s > 0 {
         check_cooldown(rule, place, found);
-    } else if rule.on_conflict.wait_ms > 0 && may_get_webhooks(rule, part) {
+    }
+
+    // Whoever writes a cooldown means a payment.
+    let is_for_payments = written["cooldown_s"].as_u64() > Some(0);
+    if !is_for_payments && rule.on_conflict.wait_ms > 0 && may_get_webhooks(rule, part) {
         let what = format!(
             "the rule `{name}` takes two equal requests with one `{part}` for a double click"
         );
-        let instead =
-            r#"for a webhook, `"on_conflict": {"reject": {}}`. For a payment, `cooldown_s`"#;
+        let instead = r#"for a webhook, `"on_conflict": {"reject": {}}, "cooldown_s": 0`. For a payment, `"cooldown_s": 60`"#;
         found.add(Lint::NotificationSwallowed, place(".on_conflict"), what, instead);
     }
 }
@@ -92,8 +96,8 @@ fn check_cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findin
         let what = format!(
             "the rule `{name}` has a cooldown and several paths, so one step can block the next"
         );
-        let instead = "a rule with a cooldown and `match.path_exact` for the path that pays, and a \
-                       rule without one for the others";
+        let instead = "a rule with `match.path_exact` for the path that pays, and a rule with \
+                       `\"cooldown_s\": 0` for the others";
         found.add(Lint::CooldownRefusesHonest, place(".paths"), what, instead);
     }
 }

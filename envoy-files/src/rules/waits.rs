@@ -16,19 +16,10 @@ const MARGIN_MS: u64 = 5_000;
 /// The value to write into a rule's `on_conflict.wait.timeout_ms`, or `None` to leave it unchanged.
 ///
 /// `before` is the parsed rule before the command changed it, and `written` is its JSON afterwards.
-/// The new wait is the timeout plus [`MARGIN_MS`], up to the largest wait allowed. It is set in two
-/// cases:
-///
-/// * The rule has `"wait": {}`, without a time.
-/// * The command has raised the timeout, and the old wait was at least the old timeout, but is less
-///   than the new wait. A wait that was shorter than the old timeout stays.
+/// A wait without a time follows the timeout by itself. A written one rises if the command has
+/// raised the timeout, unless it was shorter than the old timeout.
 pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
-    let wait = &written["on_conflict"]["wait"];
-    let has_time = !wait["timeout_ms"].is_null();
-    // Under `one_at_a_time`, the filter's default wait already follows the timeout.
-    if before.key.is_session && !has_time {
-        return None;
-    }
+    written["on_conflict"]["wait"]["timeout_ms"].as_u64()?;
 
     let old_timeout_ms = match before.execute {
         Execute::Detached { timeout_ms, .. } => u64::from(timeout_ms),
@@ -41,8 +32,7 @@ pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
     let is_timeout_raised = timeout_ms > old_timeout_ms;
     let covered_old_timeout = old_wait_ms >= old_timeout_ms;
     let must_rise = is_timeout_raised && covered_old_timeout && old_wait_ms < wait_ms;
-    let waits_without_time = wait.is_object() && !has_time;
-    (must_rise || waits_without_time).then_some(wait_ms)
+    must_rise.then_some(wait_ms)
 }
 
 /// Returns `rules` with [`new_wait_ms`] for each rule. `before` has the same rules before the

@@ -9,7 +9,7 @@ use latchkey_core::config::{ClientName, Config, Rule};
 use serde::Serialize;
 
 use crate::checks::CERTIFICATE_HEADER;
-use crate::rules::leaves_logins_to_service;
+use crate::rules::{client_headers, leaves_logins_to_service};
 
 /// Headers with a login that the service checks itself. Envoy must pass them on unchanged.
 pub(super) const SERVICES_CREDENTIALS: [&str; 3] =
@@ -111,15 +111,6 @@ pub fn reads_client_header(config: &Config) -> bool {
 
 pub(super) fn has_only_senders(config: &Config) -> bool {
     config.rules.iter().all(is_open)
-}
-
-/// All headers from which this rule reads a client's name. Unlike the field of [`Authentication`],
-/// this includes the certificate's header and the service's credentials.
-pub(crate) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
-    rule.clients().filter_map(|client| match &client.name {
-        ClientName::Header(name) => Some(name.as_str()),
-        ClientName::JwtClaim { .. } | ClientName::UriSan | ClientName::Fixed(_) => None,
-    })
 }
 
 /// Whether the rule's routes are open to callers without authentication: it is for a sender of

@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use latchkey_core::config::{ClientName, Config, Execute, ExecuteTo, Rule};
 use serde::Serialize;
 
-use super::authentication::client_headers;
 use super::choices::{Choice, with_choices};
 use super::default_rules::default_rules;
 use super::dump::{self, Question};
@@ -28,6 +27,7 @@ use super::tls::StateTls;
 use crate::checks::CERTIFICATE_HEADER;
 use crate::coverage::differences;
 use crate::endpoint::Endpoint;
+use crate::rules::client_headers;
 use crate::rules::{execute_cluster, is_direct};
 use crate::{Document, Findings, InputError, Lint, Output};
 

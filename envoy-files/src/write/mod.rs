@@ -29,7 +29,6 @@ use crate::endpoint::Endpoint;
 use crate::read::{Gateway, TOKEN};
 use crate::{Document, InputError, Output, check};
 use authentication::Authentication;
-pub(crate) use authentication::client_headers;
 pub use authentication::reads_client_header;
 pub use bootstrap::Values;
 use bootstrap::Variant;

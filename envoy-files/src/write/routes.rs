@@ -12,8 +12,9 @@ use std::collections::BTreeSet;
 use latchkey_core::config::{Config, Host, KeyRule, PathMatch, Rule};
 use serde::Serialize;
 
-use super::authentication::{client_headers, is_open};
+use super::authentication::is_open;
 use super::template::{quoted, yaml_string};
+use crate::rules::client_headers;
 use crate::rules::passes_without_key;
 
 /// What the template knows as `routing`.

@@ -11,7 +11,8 @@ fn without_api_keys(client: Value, change: impl FnOnce(&mut Bootstrap)) -> Vec<&
     let mut it = Bootstrap::plain();
     it.filters(0).remove(0);
     change(&mut it);
-    it.rule(|rule| rule["client"] = client);
+    // With a key in the body, cookies do not count.
+    it.rule(|rule| (rule["client"], rule["key"]) = (client, json!({ "body": "key" })));
     it.ids().into_iter().filter(|id| *id != "clients-are-one").collect()
 }
 
@@ -29,6 +30,15 @@ fn each_kind_of_client_gets_one_finding_without_authentication() {
     ] {
         assert_eq!(without_api_keys(client, |_| ()), [expected]);
     }
+}
+
+#[test]
+fn it_is_unknown_whether_the_service_checks_the_credentials_of_one_client() {
+    let mut it = Bootstrap::plain();
+    it.rule(|rule| rule["client"] = json!({ "fixed": "shop" }));
+    assert_eq!(it.ids(), ["clients-are-one"], "Envoy hides the API key");
+    it.filters(0).remove(0);
+    assert_eq!(it.ids(), ["not-judged"]);
 }
 
 #[test]

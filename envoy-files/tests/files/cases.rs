@@ -44,7 +44,6 @@ const CASES: &[Case] = &[
         rule["key"]["required"] = json!(false);
         rule["on_state_failure"] = json!("pass");
     })),
-    ("proxy-repeats", |it| it.rule(|rule| rule["key"] = json!({ "header": "paypal-request-id" }))),
     ("ask-open-to-strangers", |it| it.rule(|rule| {
         ask_briefly(rule);
         rule["open_to_strangers"] = json!(true);
@@ -113,10 +112,6 @@ const CASES: &[Case] = &[
     ("success-runs-again", |it| it.rule(|rule| rule["outcomes"] = json!({ "declined": [200] }))),
     ("bare-word", |it| it.rule(|rule| rule["label"] = json!("order"))),
     ("orders-need-storage", |it| it.rule(|rule| rule["once_per"] = json!("body:order"))),
-    ("proxy-repeats", |it| it.rule(|rule| {
-        (rule["once_per"], rule["ttl_s"]) = (json!("query:order"), json!(86_400));
-        rule["key"]["required"] = json!(false);
-    })),
     ("host-compared", |it| it.configure(|config| {
         config["on_unmatched"] = json!("reject");
         config["rules"][0]["match"]["hosts"] = json!(["127.0.0.1", "127.0.0.2"]);
@@ -170,7 +165,6 @@ const CASES: &[Case] = &[
         rule["profile"] = json!("stripe");
         rule["key"] = json!({});
     })),
-    ("conflict-choice-missing", |it| it.rule(|rule| remove(rule, "on_conflict"))),
     ("endpoint-check", |it| it.rule(|rule| rule["profile"] = json!("events"))),
     ("endpoint-check", |it| it.rule(|rule| {
         rule["source"] = json!("sns");
@@ -751,7 +745,7 @@ fn add_chain_with_another_acme(it: &mut Bootstrap) {
 }
 
 fn session(it: &mut Bootstrap, part: &str) {
-    it.rule(|rule| (rule["one_at_a_time"], rule["key"]) = (json!(part), json!({})));
+    it.rule(|rule| (rule["one_at_a_time"], rule["cooldown_s"]) = (json!(part), json!(0)));
 }
 
 /// Puts a script with this statement before all filters.

@@ -25,8 +25,8 @@ pub(crate) fn config(rules: &str) -> Value {
         for (name, value) in fields.as_object().unwrap() {
             *config.get_mut(name).unwrap_or_else(|| &mut rule[name]) = value.clone();
         }
-        if rule.get("one_at_a_time").is_none() && rule.get("on_conflict").is_none() {
-            rule["on_conflict"] = json!({ "reject": {} });
+        if rule.get("one_at_a_time").is_some() && rule.get("cooldown_s").is_none() {
+            rule["cooldown_s"] = json!(0);
         }
         config["rules"].as_array_mut().unwrap().push(rule);
     }
@@ -114,6 +114,13 @@ const CASES: &[Case] = &[
     ("on_ambiguous: ask", "on_ambiguous: reexecute", &[TERMS]),
     ("secrets: [{id: a, env: A}, {id: b, env: B}]", "", &[REMOVED]),
     ("previous_namespace: b", "", &[REMOVED]),
+    ("key: {body: id}", "key: {body: id}, charset: gbk", &[FORGOTTEN]),
+    ("key: {body: id}", "key: {body: id}, charset: gbk, previous: [{charset: null}]", &[]),
+    ("", "charset: gbk", &[]),
+    ("fingerprint: {normalize: [multipart]}", "", &[]),
+    ("fingerprint: {normalize: []}", "", &[]),
+    ("", "fingerprint: {normalize: []}", &[REFUSED]),
+    ("", "match: {path_prefix: /pay, methods: [PUT]}, client: {fixed: a} | ", &[FORGOTTEN]),
     ("previous: [{key: {header: x-key}}]", "", &[REMOVED]),
     ("fingerprint: {previous: [{headers: [x-b]}]}", "", &[REMOVED]),
     ("", "state: {cluster: b}", &[UNDECIDED]),
@@ -259,7 +266,6 @@ fn previous_clients_and_keys_are_checked_like_the_present_ones() {
     assert_eq!(with(json!({ "client": { "header": "x-old" } })), ["client-forgeable"]);
     assert_eq!(with(json!({ "client": { "jwt_claim": "sub" } })), ["jwt-payload-missing"]);
     assert_eq!(with(json!({ "client": { "uri_san": true } })), ["client-certificate-optional"]);
-    assert_eq!(with(json!({ "client": { "fixed": "a" } })), ["clients-are-one"]);
     assert_eq!(with(json!({ "key": { "header": "x-old" } })), ["cors-blocks-keys"]);
 }
 

@@ -82,7 +82,7 @@ fn latchkeys_own_filters_under_rds_are_not_taken_for_a_login() {
     let mut old = rewriting();
     old.filters(0).remove(0);
     let (old, routes) = with_rds(old);
-    let rules = r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "fixed": "shop" } }] }"#;
+    let rules = r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "fixed": "shop" }, "key": { "body": "id" } }] }"#;
     let new = run_with(&text("envoy.json", &old.0), &routes, with_rules(rules));
     assert!(new.text.contains("lua.v3.Lua"));
     assert!(ids(&new.findings).contains(&"authentication-missing"));

@@ -45,6 +45,7 @@ const CHANGES: &[(&str, &str, &[&str])] = &[
     ("once_per: x-id", "", &[UNGUARDED]),
     ("once_per: x-id", "once_per: x-id, mode: observe", &[FORGOTTEN]),
     ("once_per: x-id", "once_per: x-no", &[REOPENED]),
+    ("once_per: 'body:id'", "once_per: 'body:id', charset: gbk", &[REOPENED]),
     ("once_per: [x-a, x-id]", "once_per: [x-id, x-a]", &[REOPENED]),
     ("once_per: x-id, orders: a", "once_per: x-id, orders: b", &[REOPENED]),
     ("once_per: x-id, orders: a", "once_per: x-id", &[REOPENED]),
@@ -222,7 +223,7 @@ fn a_template_takes_only_the_routes_that_can_have_its_paths() {
 
 #[test]
 fn each_rule_with_a_condition_is_reached_and_guards_a_part_of_its_route() {
-    let rule = |name: &str| json!({ "name": name, "paths": ["/"], "match": { "when": { "body:op": name } }, "one_at_a_time": "cookie:id" });
+    let rule = |name: &str| json!({ "name": name, "paths": ["/"], "match": { "when": { "body:op": name } }, "cooldown_s": 0, "one_at_a_time": "cookie:id" });
     let request = with_rules(&json!({ "rules": [rule("a"), rule("b")] }).to_string());
     let found = run(&envoy(), &request).unwrap().findings;
     let text = report(&found);

@@ -36,13 +36,7 @@ fn text_output_starts_with_errors() {
       instead: failure_policy: FAIL_RELOAD
       docs: docs/check.md#failure-policy-open
 
-    warning[clients-anonymous]: all clients without a name count as one client
-      at: envoy.yaml:164: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.configuration.value: rules[0].client.missing (listener ingress)
-      why: All clients without a name share their keys. A client that guesses or reuses another's key gets the other's response.
-      instead: `"missing": "reject"`, or `bypass` if they need no guard
-      docs: docs/check.md#clients-anonymous
-
-    1 error, 1 warning, 0 notes
+    1 error, 0 warnings, 0 notes
     "#);
 }
 
@@ -61,7 +55,7 @@ fn json_output_has_the_same_findings() {
           "listener": null,
           "what": "`authorization` names the clients, and changes with each new credential",
           "why": "Keys belong to a client. A renewed credential, a new request id or another address looks like a new client, so a retry with it runs again.",
-          "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`. If your service checks logins itself, let Envoy ask it who calls, or use `client.fixed` with the credential in `fingerprint.headers`: see docs/identify.md#your-service-checks-logins",
+          "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`. If your service checks logins itself, let Envoy ask it who calls, or use `client.fixed`. A form or an order also needs its login cookie in `fingerprint.headers`: see docs/identify.md#your-service-checks-logins",
           "docs": "docs/check.md#client-is-credential"
         },
         {
@@ -72,7 +66,7 @@ fn json_output_has_the_same_findings() {
           "line": 10,
           "listener": null,
           "what": "all clients without a name count as one client",
-          "why": "All clients without a name share their keys. A client that guesses or reuses another's key gets the other's response.",
+          "why": "All clients without a name share their keys. One that guesses another's key can block it. If neither sends a credential, it gets the other's response.",
           "instead": "`\"missing\": \"reject\"`, or `bypass` if they need no guard",
           "docs": "docs/check.md#clients-anonymous"
         },

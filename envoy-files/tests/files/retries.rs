@@ -1,5 +1,6 @@
 //! What the commands write into a rule about retries: `unkeyed_retries`, and how long a retry waits.
 
+use latchkey_core::config::Config;
 use latchkey_envoy_files::{IntoRequest, OrderFlags};
 use serde_json::{Value, json};
 
@@ -91,7 +92,8 @@ fn a_cluster_that_the_file_does_not_name_may_have_unsafe_retries() {
 }
 
 fn wait_ms(file: &mut Bootstrap) -> Option<u64> {
-    rules(file)["rules"][0]["on_conflict"]["wait"]["timeout_ms"].as_u64()
+    let config = Config::from_json(rules(file).to_string().as_bytes()).unwrap();
+    Some(config.rules[0].on_conflict.wait_ms.into()).filter(|ms| *ms > 0)
 }
 
 #[test]
@@ -162,8 +164,9 @@ fn a_route_that_undoes_the_filters_headers_is_an_error_in_attached_mode() {
 #[test]
 fn a_listener_that_was_set_up_by_hand_gets_the_time_for_a_longer_wait() {
     let mut file = Bootstrap::new();
-    file.rule(|rule| rule["on_conflict"] = json!({ "wait": {} }));
+    file.rule(|rule| rule["on_conflict"] = json!({ "wait": { "timeout_ms": 30_000 } }));
     *file.manager(0, "stream_idle_timeout") = json!("33s");
-    assert_eq!(file.ids(), ["file-outdated"]);
-    assert_eq!(wait_ms(&mut fitted(&file, &IntoRequest::default())), Some(35_000));
+    let order = OrderFlags { timeout_ms: Some(32_000), ..OrderFlags::default() };
+    let mut new = fitted(&file, &IntoRequest { order, ..IntoRequest::default() });
+    assert_eq!((wait_ms(&mut new), new.ids()), (Some(37_000), Vec::new()));
 }

@@ -26,7 +26,6 @@ pub(crate) enum Item {
     TwoServers,
     Room,
     Backup,
-    StoreLoss,
     StateFailure,
     Access,
     Changes,
@@ -169,15 +168,6 @@ impl Item {
                     "Run `latchkey store backup NEW_FILE` every night. Save latchkey.env too.",
                 ),
             },
-            Self::StoreLoss => Texts {
-                requirement: "Each rule says what happens after the store has lost keys: `reject` \
-                              stops requests until you have looked, and `continue` lets retries \
-                              run again.",
-                remedy: Remedy::ChangeRules(
-                    "To stop requests after a loss, give the rule `\"on_store_loss\": \"reject\"` \
-                     in rules.json.",
-                ),
-            },
             Self::StateFailure => Texts {
                 requirement: "No rule has `on_state_failure: pass`, under which each retry runs \
                               again during an outage.",
@@ -255,13 +245,11 @@ impl Item {
             Self::Proxies => Texts {
                 requirement: "Are you sure that no proxy behind the gateway repeats a POST, and \
                               that Envoy calls HAProxy only over HTTP/1.1?",
-                remedy: Remedy::ChangeRules(
+                remedy: Remedy::Steps(
                     "[Turn such retries off](service-details.md#behind-another-proxy). Over \
                      HTTP/2, HAProxy can report a request that ran as not sent, so give its \
                      cluster HTTP/1.1 \
-                     ([docs/guarantees.md#haproxy-and-http2](guarantees.md#haproxy-and-http2)). If \
-                     Caddy or Traefik calls a service that does not remove duplicates, give the \
-                     rule `\"key\": { \"upstream\": \"operation\" }` in rules.json.",
+                     ([docs/guarantees.md#haproxy-and-http2](guarantees.md#haproxy-and-http2)).",
                 ),
             },
             Self::Drain => Texts {

@@ -107,8 +107,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         FindingKind::Conflicts => (
             "A note: a tenth of the requests in the last 15 minutes found their key running. \
              Latchkey has stopped these duplicates.",
-            "If clients time out early, [let duplicates \
-             wait](rule-details.md#duplicates-that-wait).",
+            "If clients time out early, raise their timeout, or speed up your service.",
         ),
         FindingKind::Other => (
             "A newer server has a finding that this version does not know.",

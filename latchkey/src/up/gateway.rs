@@ -16,7 +16,7 @@ use super::addresses::{chosen, dashboard_url, free, reachable, service};
 use super::arguments::UpArguments;
 use super::child::log;
 use super::example::Example;
-use super::{questions, sample};
+use super::{questions, rules, sample};
 use crate::embedded::{FILTER, FILTER_FILE};
 use crate::{api_keys, environment};
 
@@ -25,8 +25,6 @@ const DEFAULT_GATEWAY_PORT: u16 = 10000;
 const DEFAULT_DASHBOARD_PORT: u16 = 7072;
 
 pub(super) const ENVOY_FILE: &str = "envoy.yaml";
-
-const RULES: &str = include_str!("rules.json");
 
 /// What the server and Envoy start with.
 pub(super) struct Gateway {
@@ -79,8 +77,8 @@ impl Addresses {
         if !listen.ip().is_loopback() {
             log(
                 "up",
-                "other machines can reach this gateway, and it does not verify clients. A client \
-                 that knows another's key and request gets its response",
+                "other machines can reach this gateway, and it does not verify clients. Your \
+                 service must do that",
             );
         }
         Ok(Self { listen, dashboard, state, envoy_admin, upstream })
@@ -128,7 +126,7 @@ impl Gateway {
         let envoy = local(&values, &rules, envoy_admin.port())?;
 
         let upstream = url.unwrap_or_else(|| upstream.to_string());
-        let example_rules = built_in_rules(arguments, "local")?;
+        let example_rules = rules::with_old_keys(rules::built_in(arguments)?, &folder);
         let own_service = arguments.upstream.is_some().then_some(upstream.as_str());
         let secrets = write_files(&folder, &envoy.text, &example_rules, own_service, &names)
             .with_context(|| format!("cannot write to {}", folder.display()))?;
@@ -166,7 +164,7 @@ fn write_files(
 ) -> std::io::Result<Vec<String>> {
     std::fs::write(folder.join(FILTER_FILE), FILTER)?;
     std::fs::write(folder.join(ENVOY_FILE), envoy_text)?;
-    std::fs::write(folder.join("example-rules.json"), &example_rules.text)?;
+    std::fs::write(folder.join(rules::EXAMPLE_FILE), &example_rules.text)?;
     if let Some(upstream) = own_service {
         remember(&folder.join("upstream"), upstream)?;
     }
@@ -192,23 +190,6 @@ pub(super) fn upstream_tls(arguments: &UpArguments) -> Result<Option<UpstreamTls
         *authorities = std::path::absolute(&authorities)?;
     }
     Ok(tls)
-}
-
-pub(super) fn rules(arguments: &UpArguments) -> Result<Document> {
-    if let Some(file) = &arguments.config {
-        return Ok(Document::read(file)?);
-    }
-    // Your service's clients must not get the sample's responses.
-    let namespace = if arguments.upstream.is_some() { "local" } else { "sample" };
-    built_in_rules(arguments, namespace)
-}
-
-fn built_in_rules(arguments: &UpArguments, namespace: &str) -> Result<Document> {
-    // The first `local` in the file is its namespace.
-    let text = RULES.replacen("local", namespace, 1);
-    let rules = Document { name: "rules.json".to_owned(), text };
-    // The flags change the rule at index 0.
-    Ok(arguments.order.flags(&arguments.path).add_to(&rules, 0)?)
 }
 
 /// The built-in rule has findings that do no harm on one machine, so only those about its flags are

@@ -7,6 +7,7 @@ mod envoy;
 mod example;
 mod gateway;
 mod questions;
+mod rules;
 mod sample;
 mod server;
 
@@ -26,9 +27,10 @@ use gateway::Gateway;
 /// Runs the gateway until a signal stops it.
 pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     // First, so that a mistake in a flag writes and downloads nothing.
-    let rules = gateway::rules(arguments)?;
+    let rules = rules::chosen(arguments)?;
     let upstream_tls = gateway::upstream_tls(arguments)?;
     let (folder, _lock) = folder(arguments)?;
+    let rules = rules::with_old_keys(rules, &folder);
     let program = envoy::find(arguments.envoy.as_deref(), &folder)?;
     let gateway = Gateway::prepare(arguments, rules, upstream_tls, folder).await?;
 
@@ -190,7 +192,7 @@ fn hint(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> String {
     let mut lines = Vec::new();
     if !arguments.path.is_empty() {
         lines.push(format!(
-            "Only POST and PATCH to exactly {} are guarded, and no path below.",
+            "Only requests to exactly {} are guarded, and no path below.",
             arguments.path.join(" and ")
         ));
     }

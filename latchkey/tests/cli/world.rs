@@ -259,6 +259,8 @@ fn claim(key: &str) -> Claim {
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: Vec::new(),
         omits_deliveries: false,
         previous: Vec::new(),

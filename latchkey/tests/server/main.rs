@@ -56,6 +56,8 @@ fn claim(execution: u8) -> Vec<u8> {
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: Vec::new(),
         omits_deliveries: false,
         previous: Vec::new(),

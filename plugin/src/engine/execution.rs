@@ -8,8 +8,10 @@
 //! renews. An *operation* is one message to the server, such as a claim, a renewal or a report. A
 //! *ledger* counts the memory of a worker's executions, for each client.
 
+use latchkey_core::config::UpstreamKey;
 use latchkey_core::fingerprint::{Fingerprint, Secret};
 use latchkey_core::http::hint::Hint;
+use latchkey_core::http::problem::Problem;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Claimed, FailKind, Ticket};
 use latchkey_core::record::Outcome;
@@ -180,6 +182,12 @@ pub(super) struct Request {
     pub(super) digests: Digests,
     /// The request headers that carry the client's idempotency key.
     pub(super) client_key: Vec<(String, String)>,
+    /// Which key the upstream gets with this request.
+    pub(super) upstream_key: UpstreamKey,
+    /// Whether the upstream gets the client's own `Accept-Encoding`.
+    pub(super) keeps_encoding: bool,
+    /// Set if the request must not run: its error, unless the server has a record for it.
+    pub(super) refusal: Option<Box<Problem>>,
 }
 
 /// How an execution ended, as the gateway reports it to the server.
@@ -310,11 +318,15 @@ impl Execution {
             delivery,
             has_payment,
             client_key,
+            upstream_key,
+            keeps_encoding,
+            refusal,
             send,
             cross_origin,
             recipient,
         } = guarded;
-        let request = Request { cluster, send, digests, client_key };
+        let request =
+            Request { cluster, send, digests, client_key, upstream_key, keeps_encoding, refusal };
 
         Self {
             stream: Some(stream),

@@ -121,6 +121,7 @@ impl Execution {
     fn complete_event(&self, outcome: &Outcome, secrets: &[Secret]) -> Option<FilterEvent> {
         let mut ticket = self.ticket()?.clone();
         self.add_set_cookies(&mut ticket.subject);
+        ticket.subject.is_resent = self.response.is_resent;
 
         let lock = Lock {
             identity: &self.identity,
@@ -158,7 +159,7 @@ impl Execution {
             kind,
             status,
             retry_after_us,
-            subject: self.claim.subject.clone(),
+            subject: Subject { is_resent: self.response.is_resent, ..self.claim.subject.clone() },
             timing: Timing::InTime,
         }
     }

@@ -182,7 +182,7 @@ const fn needs_no_key(rule: &Rule) -> bool {
 /// Whether the headers alone have a key, under the current rule or a previous one. Under
 /// `one_at_a_time`, whether the request may have a session. `Err` is the error for an invalid key.
 fn has_key_in_headers(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
-    let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
+    let request = find_key::Request::new(rule, &headers.0, &[]);
     match rule.one_at_a_time() {
         // Assume that the path has the session. Patterns are slow, so it is read only once, later,
         // together with the body.
@@ -254,7 +254,7 @@ pub(super) fn make_plan(
 /// Lets a request from an unidentified client pass unguarded. Rejects it if its key looks like a
 /// template that the client has not filled in: see [`key::template`].
 fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
-    let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
+    let request = find_key::Request::new(rule, &headers.0, &[]);
     if !rule.key.reads_body()
         && let Ok(Some(found)) = request.key(&rule.key)
         && let Some(shape) = key::template(found.key.as_str())

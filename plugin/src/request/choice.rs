@@ -8,12 +8,15 @@
 //! beginning of a large body lacks the field and no more is read, so the rule is skipped.
 
 use latchkey_core::config::{
-    Config, NO_RULE, OnUnmatched, Rule, RuleMode, Target, overrides_method,
+    Config, KeyRule, NO_RULE, OnUnmatched, Rule, RuleMode, Target, overrides_method,
 };
+use latchkey_core::key::{FieldError, KeyError};
 use latchkey_core::request::find_key::{Arrived, Request, Selection};
 use latchkey_core::request::misses::Reached;
 
-use super::errors::{path_too_long, rule_undecidable, rule_unknown, too_large, unmatched};
+use super::errors::{
+    operation_unreadable, path_too_long, rule_undecidable, rule_unknown, too_large, unmatched,
+};
 use super::{Attributes, Decision, Headers};
 
 /// Where a route names its rule: `metadata: {filter_metadata: {latchkey: {rule: payments}}}`.
@@ -47,7 +50,7 @@ pub struct Undecided {
 impl Undecided {
     /// `possible` has the rules that may apply, and begins with `first`.
     fn new(headers: &Headers, first: &Rule, possible: &[(usize, &Rule)]) -> Self {
-        let request = Request { headers: &headers.0, body: &[], matches: &first.matches };
+        let request = Request::new(first, &headers.0, &[]);
         let body_limits = possible.iter().map(|(_, rule)| rule.request_body_max_bytes as usize);
         Self {
             may_be_upload: request.may_be_upload(),
@@ -90,40 +93,113 @@ pub(super) fn choose_rule<'a>(
     body: BodySoFar<'_>,
 ) -> Result<(usize, &'a Rule), NotChosen> {
     let route_rule = route_rule(config, attributes)?;
-    let no_rule = Reached::NoRule(route_rule.map(|(index, _)| index));
 
     let methods = all_methods(method, headers);
     // Most requests are GETs. Unless a rule guards GET, skip the work of normalizing their path.
     if matches!(methods[..], [b"GET"]) && !config.rules.iter().any(guards_get) {
+        let no_rule = Reached::NoRule(route_rule.map(|(index, _)| index));
         return Err(NotChosen::missed(no_rule, Decision::Pass));
     }
 
     let target = Target::new(methods, headers.first(":authority").unwrap_or_default(), path);
+    let chosen = choose_by_method(config, route_rule, &target, headers, body);
+    if let Err(NotChosen { decision: Decision::Unmatched, .. }) = chosen
+        && let Some(keyed) = choose_by_key(config, route_rule, &target, headers, body)
+    {
+        return keyed;
+    }
+    chosen
+}
+
+/// [`choose_rule`] among the rules that guard the request's method with or without a key.
+fn choose_by_method<'a>(
+    config: &'a Config,
+    route_rule: Option<(usize, &'a Rule)>,
+    target: &Target<'_>,
+    headers: &Headers,
+    body: BodySoFar<'_>,
+) -> Result<(usize, &'a Rule), NotChosen> {
     // A route's own rule replaces the match by host and path, but its methods still apply.
     let first_match = match route_rule {
-        Some((index, rule)) if rule.matches.has_method(&target) => Some((index, rule)),
+        Some((index, rule)) if rule.matches.has_method(target) => Some((index, rule)),
         Some(_) => None,
-        None => config.rule_for(&target),
+        None => config.rule_for(target),
     };
     let Some((index, rule)) = first_match else {
-        return Err(NotChosen::missed(no_rule, decide_unmatched(config, &target)));
+        let no_rule = Reached::NoRule(route_rule.map(|(index, _)| index));
+        return Err(NotChosen::missed(no_rule, decide_unmatched(config, target)));
     };
 
     // The usual case: the first match has no condition, so no other rule needs a look. A request
     // that lacks the rule's session may fit a later rule, so check that unless there is none.
     let is_only_rule = config.rules.len() == 1;
     if rule.matches.when.is_none()
-        && !rule.matches.is_path_too_long(&target)
+        && !rule.matches.is_path_too_long(target)
         && (is_only_rule || select_by_session(rule, headers, body) == Selection::Fits)
     {
         return Ok((index, rule));
     }
 
     // Try the first match first, even if it is the route's rule and not the first in the list.
-    let mut candidates = config.rules_for(&target);
+    let mut candidates = config.rules_for(target);
     candidates.retain(|(other, _)| *other != index);
     candidates.insert(0, (index, rule));
-    choose_by_condition(&candidates, &target, headers, body)
+    choose_by_condition(&candidates, target, headers, body)
+}
+
+/// The rule for a PUT or DELETE that no rule lists, if the request has a key for it. `None` if the
+/// request passes.
+fn choose_by_key<'a>(
+    config: &'a Config,
+    route_rule: Option<(usize, &'a Rule)>,
+    target: &Target<'_>,
+    headers: &Headers,
+    body: BodySoFar<'_>,
+) -> Option<Result<(usize, &'a Rule), NotChosen>> {
+    let rules = match route_rule {
+        Some((index, rule)) if rule.matches.has_keyed_method(target) => vec![(index, rule)],
+        Some(_) => return None,
+        None => config.rules_for_key(target),
+    };
+
+    let mut candidates = Vec::new();
+    for &(index, rule) in &rules {
+        match has_key(rule, headers, body) {
+            Some(true) => candidates.push((index, rule)),
+            Some(false) => {}
+            None => {
+                let undecided = Box::new(Undecided::new(headers, rule, &rules));
+                return Some(Err(NotChosen::under_rule(index, Decision::ReadBody(undecided))));
+            }
+        }
+    }
+    (!candidates.is_empty()).then(|| choose_by_condition(&candidates, target, headers, body))
+}
+
+/// Whether the request has a key for any version of `rule`. `None` if only more of its body can
+/// tell. An invalid key counts, but a body that the rule cannot read does not, such as a large
+/// upload.
+fn has_key(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Option<bool> {
+    let is_whole = body.arrived == Arrived::Whole;
+    let request = Request::new(rule, &headers.0, if is_whole { body.bytes } else { &[] });
+    let has_key_at = |key: &KeyRule| match request.key(key) {
+        Ok(found) => found.is_some(),
+        Err(KeyError::Field(error)) if key.reads_body() => {
+            matches!(error, FieldError::Twice | FieldError::NotText)
+        }
+        Err(_) => true,
+    };
+    if rule.keys().any(has_key_at) {
+        return Some(true);
+    }
+
+    let is_too_long = request.length() > Some(rule.request_body_max_bytes.into());
+    let may_be_in_rest = matches!(body.arrived, Arrived::Headers | Arrived::Beginning)
+        && rule.keys().any(KeyRule::reads_body)
+        && headers.is_guardable()
+        && !request.may_be_upload()
+        && !is_too_long;
+    if may_be_in_rest { None } else { Some(false) }
 }
 
 /// The rule that the route names in its metadata, if any. `Err` if the route is exempt from all
@@ -176,7 +252,7 @@ fn decide_unmatched(config: &Config, target: &Target<'_>) -> Decision {
 /// `Other` if not, and `NeedsBody` if the body has yet to show it.
 fn select_by_session(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Selection {
     let Some(part) = rule.one_at_a_time() else { return Selection::Fits };
-    let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
+    let request = Request::new(rule, &headers.0, body.bytes);
     match body.arrived {
         // `part.path()` is set if the session is a field of the body.
         Arrived::Headers | Arrived::Beginning if part.path().is_some() => Selection::NeedsBody,
@@ -207,7 +283,7 @@ fn choose_by_condition<'a>(
     };
 
     for &(index, rule) in candidates {
-        let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
+        let request = Request::new(rule, &headers.0, body.bytes);
         let mut selection = request.selection(body.arrived);
         if selection == Selection::Fits && candidates.len() > 1 {
             selection = select_by_session(rule, headers, body);
@@ -239,9 +315,7 @@ fn choose_by_condition<'a>(
                 break;
             }
             Selection::TooLarge => too_large(rule),
-            Selection::Unreadable(error) => {
-                rule_undecidable(&format!("the gateway cannot tell which operation it is: {error}"))
-            }
+            Selection::Unreadable(error) => operation_unreadable(error),
             Selection::Batch => rule_undecidable(
                 "it is a batch that may have a guarded operation. Send that operation alone",
             ),

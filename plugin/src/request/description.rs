@@ -151,8 +151,12 @@ fn truncate(text: &str, bytes_max: usize) -> &str {
 /// * `None` in the usual case: `Idempotency-Key` has a key that the gateway derives.
 /// * [`NO_KEY_HEADER`] if no header has the key, or the key cannot be shown.
 /// * Otherwise the header's name.
-pub(super) fn key_header(rule: &Rule, headers: &[(String, String)]) -> Option<Box<str>> {
-    match (rule.mode, &rule.key.upstream) {
+pub(super) fn key_header(
+    rule: &Rule,
+    headers: &[(String, String)],
+    body: &[u8],
+) -> Option<Box<str>> {
+    match (rule.mode, rule.key.upstream_for(body)) {
         (RuleMode::Enforce, UpstreamKey::Derived) => None,
         (RuleMode::Enforce, UpstreamKey::Operation) => Some(ours::OPERATION.into()),
         (RuleMode::Observe, _) | (_, UpstreamKey::Client) => {

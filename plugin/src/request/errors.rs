@@ -134,6 +134,10 @@ pub(super) fn rule_undecidable(reason: &str) -> Problem {
     Problem::new(Kind::NotGuardable, 400, format!("This request was not sent, because {reason}."))
 }
 
+pub(super) fn operation_unreadable(error: key::FieldError) -> Problem {
+    rule_undecidable(&format!("the gateway cannot tell which operation it is: {error}"))
+}
+
 pub(super) fn path_too_long() -> Problem {
     Problem {
         status: 414,

@@ -3,11 +3,14 @@
 //! A request is *guarded* if it may go upstream only after the server has granted the claim of its
 //! idempotency key.
 
-use latchkey_core::config::{Execute, Rule, UnkeyedRetries, UpstreamKey};
+use latchkey_core::config::{Execute, KeyRule, Rule, UnkeyedRetries, UpstreamKey};
 use latchkey_core::fingerprint::Secret;
+use latchkey_core::http::problem::Problem;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
-use latchkey_core::request::headers::{forwarded, is_lookalike, kept_attached};
+use latchkey_core::request::headers::{
+    NOT_ENCODED, forwarded, is_lookalike, is_withheld, keeps_encoding, kept_attached,
+};
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
@@ -30,6 +33,12 @@ pub struct Guarded {
     pub has_payment: bool,
     /// The request headers that carry the client's idempotency key.
     pub client_key: Vec<(String, String)>,
+    /// Which key the upstream gets with this request.
+    pub upstream_key: UpstreamKey,
+    /// Whether the upstream gets the client's own `Accept-Encoding`.
+    pub keeps_encoding: bool,
+    /// Set if the request must not run: its error, unless the server has a record for it.
+    pub refusal: Option<Box<Problem>>,
     /// How the request is sent to the upstream once the claim is granted.
     pub send: Send,
     /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's
@@ -99,17 +108,22 @@ pub(super) fn prepare_send(rule: &Rule, mut headers: Vec<(String, String)>, body
     // `forwarded` and `kept_attached` say which headers may reach the upstream in each mode. A
     // lookalike is a name that an upstream could mistake for one that only the gateway sets, as
     // with `_` in place of `-`.
+    let upstream_key = rule.key.upstream_for(&body);
+    let keeps_encoding = keeps_encoding(&headers, rule);
+    let passes = |(name, _): &(String, String), in_mode: fn(&str, &KeyRule) -> bool| {
+        (in_mode(name, &rule.key) || (keeps_encoding && name == NOT_ENCODED.0))
+            && !is_lookalike(name, rule)
+            && !is_withheld(name, upstream_key)
+    };
+
     match rule.execute {
         Execute::Detached { .. } => {
-            headers.retain(|(name, _)| {
-                is_pseudo(name) || (forwarded(name, &rule.key) && !is_lookalike(name, rule))
-            });
+            headers.retain(|header| is_pseudo(&header.0) || passes(header, forwarded));
             Send::Detached { headers, body }
         }
         Execute::Attached => {
-            let mut remove: Vec<_> = headers.into_iter().map(|(name, _)| name).collect();
-            remove.retain(|name| !kept_attached(name, &rule.key) || is_lookalike(name, rule));
-            Send::Attached { remove }
+            headers.retain(|header| !passes(header, kept_attached));
+            Send::Attached { remove: headers.into_iter().map(|(name, _)| name).collect() }
         }
     }
 }

@@ -65,9 +65,10 @@ pub(super) fn add_other_secrets(
 }
 
 /// Adds the label and the aliases of `other` to the aliases of `subject`. Both are the same
-/// request, whose label comes from a cookie that can be read with or without its escapes.
+/// request, whose label can be read in two ways, as a cookie with or without its escapes.
 pub(super) fn add_aliases(subject: &mut Subject, other: &Subject) {
-    if other.label == subject.label {
+    // A label that is dropped for an invalid byte must not come back as an alias.
+    if other.label == subject.label || subject.label.is_empty() || other.label.is_empty() {
         return;
     }
 

@@ -18,6 +18,7 @@ mod digests;
 mod errors;
 mod guarded;
 mod headers;
+mod lookup;
 mod masks;
 mod names;
 mod observe;

@@ -12,7 +12,9 @@
 //! A *spelling* says whether a cookie's value is written with or without escapes. A *label* is the
 //! user's own name for an operation, such as an order number, which operators search for.
 
-use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target};
+use latchkey_core::config::{
+    ClientRule, Config, Decoding, KeyRule, KeyScope, OncePer, Owner, Previous, Rule, Target,
+};
 use latchkey_core::fingerprint::{Recipe, Secret, query_without};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::syntax::is_plain_host;
@@ -24,14 +26,18 @@ use latchkey_core::request::find_key::{self, Found, Order, OrderError, Spelling}
 use latchkey_core::wire::PREVIOUS_MAX;
 
 use super::description::HOST_BYTES_MAX;
+use super::digests::Configured;
 use super::errors::{key_invalid, key_missing, order_missing};
 use super::{Plan, description, masks};
+
+/// A claim has room for the current name and `PREVIOUS_MAX` others.
+const NAMES_MAX: usize = PREVIOUS_MAX + 1;
 
 /// A name under which a request's record may be stored.
 pub(super) struct StorageName<'r> {
     pub(super) subject: Subject,
     /// The fingerprint settings that a record under this name may have.
-    pub(super) recipes: Vec<&'r Recipe>,
+    pub(super) recipes: Vec<Configured<'r>>,
 }
 
 /// Finds a request's storage names for one spelling of its key and order.
@@ -51,8 +57,8 @@ struct Naming<'a, 'r> {
     key: Option<Found>,
     namespace: &'a str,
     client: Option<&'a str>,
-    client_rule: &'a ClientRule,
-    scope: KeyScope,
+    client_rule: &'r ClientRule,
+    key_rule: &'r KeyRule,
     /// The query parameters that are ignored if keys are scoped by URL.
     query_exclude: &'r [String],
     orders: OrderDigests,
@@ -79,43 +85,24 @@ struct FoundOrder<'r> {
 // === impl Plan ===
 
 impl Plan {
-    /// The distinct names under which the request's record may be stored, the current one first.
+    /// The distinct names under which the record of `request` may be stored, the current one first.
     /// Empty if the request has no key and needs none.
     pub(super) fn storage_names<'r>(
         &self,
         config: &Config,
         rule: &'r Rule,
-        body: &[u8],
+        request: &find_key::Request<'_, String>,
         secrets: &[Secret],
     ) -> Result<Vec<StorageName<'r>>, Problem> {
-        let request = &find_key::Request { headers: &self.headers, body, matches: &rule.matches };
-        let finder = NameFinder {
-            plan: self,
-            config,
-            rule,
-            request,
-            spelling: Spelling::Preferred,
-            secrets,
-        };
+        let spelling = Spelling::Preferred;
+        let finder = NameFinder { plan: self, config, rule, request, spelling, secrets };
         let mut names = finder.names()?;
 
         // Add the names under a cookie's other spellings. A spelling that gives an error adds none.
         for &spelling in request.other_spellings(rule) {
-            let finder = NameFinder { spelling, ..finder };
-            for mut other in finder.names().unwrap_or_default() {
-                let Some(current) = names.first_mut() else { break };
-                // The label may have both spellings too, so let each name carry the other's label.
-                masks::add_aliases(&mut current.subject, &other.subject);
-                masks::add_aliases(&mut other.subject, &current.subject);
-
-                if !names.iter().any(|known| has_same_identities(&known.subject, &other.subject)) {
-                    names.push(other);
-                }
-            }
+            add_names(&mut names, NameFinder { spelling, ..finder }.names().unwrap_or_default());
         }
-
-        // A claim has room for the current name and `PREVIOUS_MAX` others.
-        names.truncate(PREVIOUS_MAX + 1);
+        names.truncate(NAMES_MAX);
         Ok(names)
     }
 
@@ -162,7 +149,9 @@ impl<'r> NameFinder<'_, 'r> {
         let previous_keys: Vec<_> = rule
             .previous
             .iter()
-            .map(|previous| request.key_spelled(&previous.key, spelling).ok().flatten())
+            .map(|previous| {
+                self.read_by(previous).key_spelled(&previous.key, spelling).ok().flatten()
+            })
             .collect();
         let key = choose_key(rule, &current_key, &previous_keys)?;
         // Only under `once_per` does a request without any key get a name, that of its order.
@@ -195,7 +184,7 @@ impl<'r> NameFinder<'_, 'r> {
             namespace: &config.namespace,
             client,
             client_rule: &rule.client,
-            scope: rule.key.scope,
+            key_rule: &rule.key,
             query_exclude: current_query_exclude(&rule.fingerprints),
             orders,
             recipes: &rule.fingerprints,
@@ -205,7 +194,9 @@ impl<'r> NameFinder<'_, 'r> {
         let previous_rules = rule.previous.iter().zip(previous_keys).zip(&plan.previous_clients);
         for ((previous, previous_key), previous_client) in previous_rules {
             let previous_order = match &previous.once_per {
-                Some(once_per) if order.is_some() => self.read_order(once_per).ok(),
+                Some(once_per) if order.is_some() => {
+                    self.read_order(&self.read_by(previous), once_per).ok()
+                }
                 Some(_) | None => None,
             };
             namings.push(Naming {
@@ -213,7 +204,7 @@ impl<'r> NameFinder<'_, 'r> {
                 namespace: &previous.namespace,
                 client: previous_client.as_deref(),
                 client_rule: &previous.client,
-                scope: previous.key.scope,
+                key_rule: &previous.key,
                 query_exclude: current_query_exclude(&previous.fingerprints),
                 orders: previous_order.as_ref().map_or(orders, FoundOrder::digests),
                 recipes: &previous.fingerprints,
@@ -227,14 +218,14 @@ impl<'r> NameFinder<'_, 'r> {
     /// because clients do not move the id to a new field at the moment that the rule changes.
     fn find_order(&self) -> Result<Option<FoundOrder<'r>>, Problem> {
         let Some(once_per) = &self.rule.once_per else { return Ok(None) };
-        let error = match self.read_order(once_per) {
+        let error = match self.read_order(self.request, once_per) {
             Ok(order) => return Ok(Some(order)),
             Err(error) => error,
         };
 
         for previous in &self.rule.previous {
             if let Some(once_per) = &previous.once_per
-                && let Ok(order) = self.read_order(once_per)
+                && let Ok(order) = self.read_order(&self.read_by(previous), once_per)
             {
                 return Ok(Some(order));
             }
@@ -243,8 +234,21 @@ impl<'r> NameFinder<'_, 'r> {
         Err(order_missing(&error))
     }
 
-    fn read_order(&self, once_per: &'r OncePer) -> Result<FoundOrder<'r>, OrderError> {
-        let id = self.request.order_spelled(once_per, self.spelling)?;
+    /// The request with the charset of a `previous` version of its rule.
+    fn read_by(&self, previous: &Previous) -> find_key::Request<'_, String> {
+        let decoding = match self.request.decoding {
+            Decoding::Declared(_) => Decoding::Declared(previous.charset),
+            Decoding::Guessed => Decoding::Guessed,
+        };
+        find_key::Request { decoding, ..*self.request }
+    }
+
+    fn read_order(
+        &self,
+        request: &find_key::Request<'_, String>,
+        once_per: &'r OncePer,
+    ) -> Result<FoundOrder<'r>, OrderError> {
+        let id = request.order_spelled(once_per, self.spelling)?;
         Ok(FoundOrder { id, once_per })
     }
 
@@ -267,11 +271,12 @@ impl<'r> NameFinder<'_, 'r> {
             let mut subject = self.subject(&naming, client, &label);
             masks::add_other_secrets(&mut subject, naming.client_rule, &other_labels, self.secrets);
 
+            let is_shared = naming.client_rule.is_shared(client);
+            let owner = Owner { client: naming.client_rule, key: naming.key_rule, is_shared };
+            let recipes = naming.recipes.iter().map(|recipe| (recipe, owner));
             match names.iter_mut().find(|known| known.subject == subject) {
-                Some(known) => known.recipes.extend(naming.recipes),
-                None => {
-                    names.push(StorageName { subject, recipes: naming.recipes.iter().collect() })
-                }
+                Some(known) => known.recipes.extend(recipes),
+                None => names.push(StorageName { subject, recipes: recipes.collect() }),
             }
         }
         names
@@ -310,7 +315,7 @@ impl<'r> NameFinder<'_, 'r> {
         let other_parts = key.map_or("", |found| &found.other_parts);
 
         let scope = key.and_then(|found| {
-            found.scope(plan.scope(naming.scope, naming.query_exclude).as_deref())
+            found.scope(plan.scope(naming.key_rule.scope, naming.query_exclude).as_deref())
         });
         let session = match key {
             Some(session) if rule.key.is_session => request.session_request(rule, session, secrets),
@@ -336,8 +341,9 @@ impl<'r> NameFinder<'_, 'r> {
             is_session: rule.key.is_session,
             mask: masks::of_subject(rule, naming.client_rule, client, key_text, secrets),
             outcomes: has_outcomes.then(|| rule.statuses.json.as_str().into()),
-            key_header: description::key_header(rule, &plan.headers),
-            compares_credential: !rule.key.is_session && rule.compares_credential(),
+            key_header: description::key_header(rule, &plan.headers, request.body),
+            compares_credential: rule.has_credential_in_fingerprint(client),
+            is_resent: false,
             own_hosts: needs_hosts.then(|| description::own_hosts(rule, &plan.headers)),
             session,
         }
@@ -353,6 +359,21 @@ impl FoundOrder<'_> {
             own: Some(self.id.digest(name)),
             without_group: name.is_some().then(|| self.id.digest(None)),
             lower_case: self.id.lower_case_digest(name),
+        }
+    }
+}
+
+/// Adds the `others` that another reading of the same request has given, as far as a claim has room.
+pub(super) fn add_names<'r>(names: &mut Vec<StorageName<'r>>, others: Vec<StorageName<'r>>) {
+    for mut other in others {
+        let Some(current) = names.first_mut() else { return };
+        // The label may have both readings too, so let each name carry the other's label.
+        masks::add_aliases(&mut current.subject, &other.subject);
+        masks::add_aliases(&mut other.subject, &current.subject);
+
+        let is_new = !names.iter().any(|known| has_same_identities(&known.subject, &other.subject));
+        if is_new && names.len() < NAMES_MAX {
+            names.push(other);
         }
     }
 }
@@ -393,7 +414,7 @@ fn older_namings<'a, 'r>(namings: &[Naming<'a, 'r>]) -> Vec<Naming<'a, 'r>> {
         let former_names = naming.key.iter().flat_map(Found::former_names);
         older.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
 
-        if naming.scope == KeyScope::Url {
+        if naming.key_rule.scope == KeyScope::Url {
             // Keys are scoped by URL, so also look the key up under other forms of the URL: earlier
             // fingerprint settings excluded other query parameters, or none.
             let configured = naming.recipes.iter().map(|recipe| recipe.query_exclude.as_slice());

@@ -23,6 +23,7 @@ use latchkey_core::wire::state_v1::Observation;
 use super::admission::{self, make_plan, shown_client};
 use super::errors::key_missing;
 use super::guarded::add_deliveries;
+use super::lookup::Lookup;
 use super::{Attributes, Decision, Guarded, Headers, Plan, description, masks};
 
 /// Decides on a request in observe mode. `has_key` says whether its headers have a key, or why that
@@ -139,8 +140,8 @@ impl Plan {
         // Whether the request has a client, and no fault but a missing key. Only then is it
         // compared by content below.
         let mut lacks_only_key = self.client.is_ok();
-        let names = match self.storage_names(config, rule, body, secrets) {
-            Ok(names) => names,
+        let mut lookup = match self.lookup(config, rule, body, secrets) {
+            Ok(lookup) => lookup,
             Err(problem) => {
                 problem.kind.outcome().clone_into(&mut observation.rejected);
                 lacks_only_key &= problem.kind == Kind::KeyMissing;
@@ -150,18 +151,21 @@ impl Plan {
                 // order id.
                 if rule.once_per.is_some() {
                     relaxed_rule = relax(rule, problem.kind);
-                    self.storage_names(config, &relaxed_rule, body, secrets).unwrap_or_default()
+                    self.lookup(config, &relaxed_rule, body, secrets).unwrap_or_default()
                 } else {
-                    Vec::new()
+                    Lookup::default()
                 }
             }
         };
+        if let Some(problem) = lookup.refusal.take() {
+            problem.kind.outcome().clone_into(&mut observation.rejected);
+        }
 
         let client = client_for_comparing(config, rule, &observation.client);
 
         // The request has no key, order or session, so there is no claim. Only its content can show
         // a retry.
-        if names.is_empty() {
+        if lookup.names.is_empty() {
             if let Some(client) = client
                 && lacks_only_key
             {
@@ -177,7 +181,7 @@ impl Plan {
         }
 
         let Guarded { mut claim, digests, recipient, delivery, has_payment, .. } =
-            self.into_guarded(rule, names, secrets, execution, gateway, body.to_vec())?;
+            self.into_guarded(rule, lookup, secrets, execution, gateway, body.to_vec())?;
         // Add the digests that recognise a followed HTTP redirect to the claim now, because in
         // observe mode the server cannot ask for them later.
         add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);

@@ -16,13 +16,13 @@ use latchkey_core::http::problem::Problem;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
 use latchkey_core::record::ExecutionId;
-use latchkey_core::request::headers::ours;
+use latchkey_core::request::headers::{keeps_encoding, ours};
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
 use super::errors::rule_unknown;
 use super::guarded::prepare_send;
-use super::names::StorageName;
+use super::lookup::Lookup;
 use super::{Digests, Guarded, masks};
 
 /// A request whose idempotency key will be claimed once its body has arrived.
@@ -77,16 +77,15 @@ impl Plan {
         body: Vec<u8>,
     ) -> Result<Option<Guarded>, Problem> {
         let rule = config.rules.get(self.rule).ok_or_else(rule_unknown)?;
-        let names = self.storage_names(config, rule, &body, secrets)?;
-        Ok(self.into_guarded(rule, names, secrets, execution, gateway, body))
+        let lookup = self.lookup(config, rule, &body, secrets)?;
+        Ok(self.into_guarded(rule, lookup, secrets, execution, gateway, body))
     }
 
-    /// Builds the guarded request and its claim from the `names` under which its key may be stored,
-    /// the current one first. `None` if `names` is empty.
+    /// Builds the guarded request and its claim. `None` if the `lookup` has no names.
     pub(super) fn into_guarded(
         self,
         rule: &Rule,
-        names: Vec<StorageName<'_>>,
+        Lookup { names, refusal }: Lookup<'_>,
         secrets: &[Secret],
         execution: ExecutionId,
         gateway: &str,
@@ -130,11 +129,15 @@ impl Plan {
             age_us: 0,
             // Whether the request must not run while the store is known to have lost data.
             heeds_loss: rule.heeds_loss,
+            has_default_loss: rule.has_default_loss,
+            only_looks: refusal.is_some(),
         };
 
         let has_payment = self.has_payment();
         let cross_origin = self.headers.iter().any(|(name, _)| name == "origin");
         let client_key = self.key_headers(rule);
+        let upstream_key = rule.key.upstream_for(&body);
+        let keeps_encoding = keeps_encoding(&self.headers, rule);
         let send = prepare_send(rule, self.headers, body);
         Some(Guarded {
             rule: self.rule,
@@ -144,6 +147,9 @@ impl Plan {
             delivery,
             has_payment,
             client_key,
+            upstream_key,
+            keeps_encoding,
+            refusal: refusal.map(Box::new),
             send,
             cross_origin,
             recipient,

@@ -337,12 +337,15 @@ fn held(rule: &Rule) -> Problem {
 /// The error for a key that is reused for a different request. It cannot say which part differs,
 /// because the store has only a digest of the first request.
 fn mismatch(rule: &Rule) -> Problem {
-    let recipe = rule.fingerprints.first();
-    let with_account = recipe.and_then(|recipe| recipe.with_headers(rule.account_headers));
-
     let mut headers = String::new();
-    if let Some(recipe) = with_account.as_ref().or(recipe) {
+    if let Some(recipe) = rule.fingerprints.first() {
         headers.extend(recipe.headers.iter().map(|name| format!("`{name}`, ")));
+    }
+    if rule.has_implied_headers() {
+        headers += "account, preconditions, ";
+        if rule.client.may_be_shared() && !rule.names_credential() {
+            headers += "credentials, ";
+        }
     }
     if rule.once_per.is_some() {
         headers += "order, ";

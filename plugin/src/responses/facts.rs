@@ -20,6 +20,8 @@ pub(crate) struct ResponseFacts {
     /// Whether something, such as a redirect or a retry by Envoy, suggests an effect that the
     /// response may hide.
     pub(crate) has_sign_of_work: bool,
+    /// Whether Envoy has sent the request to the service more than once.
+    pub(crate) is_resent: bool,
     /// Set if only the host in `Location` kept a condition of the rule's `outcomes` from fitting.
     /// See [`Sealed::missing_condition`].
     pub(crate) missing_condition: Option<Box<str>>,

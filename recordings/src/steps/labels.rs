@@ -28,7 +28,7 @@ impl Numbering {
         let Exchange { method, host, target, request, .. } = exchange;
         let mut headers = vec![(":method", &**method), (":authority", host), (":path", target)];
         headers.extend(request.headers.iter().map(|(name, value)| (&**name, &**value)));
-        let request = Request { headers: &headers, body: request.bytes(), matches: &rule.matches };
+        let request = Request::new(rule, &headers, request.bytes());
         let key = request.key(&rule.key).ok().flatten().map(|found| found.key.as_str().to_owned());
 
         if let Some(part) = rule.one_at_a_time() {

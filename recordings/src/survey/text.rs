@@ -23,7 +23,7 @@ const NEXT_STEPS: &str = "\
 A recording cannot show which call moves the money. Look for the call whose response tells a decline from a payment.
   Name that call in `match`. A rule guards POST and PATCH, unless `match.methods` names others.
   An order's number goes into `once_per`. It is the same for both cards, and differs between two equal purchases.
-  Otherwise name the session in `one_at_a_time`. Add `cooldown_s`, unless your shop refuses a repeat itself.
+  Otherwise name the session in `one_at_a_time`. Write `\"cooldown_s\": 0` for a step that does not pay.
   Put what marks a decline under `outcomes.declined`. --json has the whole comparison. #1 is a hidden value.
 Then try your rule: latchkey check rules.json --requests FILE. See docs/recording.md.";
 

@@ -116,7 +116,7 @@ impl FindingKind {
                 "A repeat of a payment reaches your shop, and charges again unless the shop \
                  refuses it.",
                 "Unless you have seen your shop refuse a repeat before its receipt page, use \
-                 `once_per`, or add `\"cooldown_s\": 60` to `one_at_a_time`.",
+                 `once_per`, or raise `cooldown_s`.",
             ),
             Self::CooldownDelaysPurchase => (
                 "A later purchase falls into the cooldown of the one before, so its customer must \

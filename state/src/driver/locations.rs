@@ -138,6 +138,12 @@ impl Driver {
     ) -> Option<Placeholder> {
         match name_use {
             NameUse::Own => None,
+            NameUse::KeyOfOrder { claim, .. }
+            | NameUse::Previous { renamed: RenamedClaim { claim, .. }, .. }
+                if claim.only_looks =>
+            {
+                None
+            }
             NameUse::KeyOfOrder { claim, namespace } => {
                 let stored = self.unless_expired(stored, namespace, now);
                 order::names::reserve(stored, claim, now)

@@ -89,6 +89,8 @@ fn claim(rule: &str, client: &str) -> Operation {
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: Vec::new(),
         omits_deliveries: false,
         previous: Vec::new(),

@@ -243,6 +243,8 @@ pub(crate) fn claim_under(n: u8, on_ambiguous: OnAmbiguous) -> Claim {
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: Vec::new(),
         omits_deliveries: false,
         previous: Vec::new(),

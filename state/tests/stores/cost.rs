@@ -239,6 +239,8 @@ async fn round_trips_to_each_store_match_the_baseline_and_the_maximum_that_a_rul
         assert_eq!(count(Arc::clone(&store)).await.0, kept, "{store:?}");
     }
     for (name, fields, _) in PATHS {
+        // The check for lost data adds one round trip to each of these counts.
+        let fields = format!(r#"{fields} "on_store_loss": "continue","#);
         let json = format!(
             r#"{{ "rules": [ {{ {fields} "paths": ["/pay"], "client": {{ "header": "x-id" }} }} ] }}"#
         );

@@ -29,7 +29,7 @@ pub fn run(data: &[u8]) {
     ) else {
         return;
     };
-    let request = Request { headers: &headers, body, matches: &rule.matches };
+    let request = Request::new(&rule, &headers, body);
     assert!(request.key(&rule.key).is_ok(), "no cookie makes a request invalid");
     let target = Target::new(vec![b"POST"], b"", path.as_bytes());
     if template.contains("{id}") && rule.matches.matches(&target) {

@@ -100,7 +100,9 @@ def compare(recorded: Results, newer: Results, exceptions: dict[str, Excuse]) ->
     unexplained, second_runs = [], []
     unused = dict(exceptions)
     for difference in differences(recorded, newer):
-        name = difference.name if difference.name in exceptions else without_files(difference.name)
+        # The last name is that of a list's whole entry, such as `findings[rule-shadowed]`.
+        names = [difference.name, without_files(difference.name), difference.name.rpartition("]")[0] + "]"]
+        name = next((it for it in names if it in exceptions), difference.name)
         excuse = exceptions.get(name)
         unused.pop(name, None)
         if dangers.why_forbidden(*difference):

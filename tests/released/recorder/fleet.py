@@ -27,6 +27,8 @@ OLD, NEW = "old", "new"
 PAIRS = list(itertools.product((OLD, NEW), repeat=2))
 CLIENTS = 4
 
+RULE_CHANGED = "503 idempotency-rule-changed"
+
 # A result's name, its subject, which all pairings share, and its value.
 Observation = tuple[str, str, Any]
 
@@ -141,12 +143,20 @@ def upstream_key(visit: Visit) -> str:
     return dict(visit.runs[0].headers).get("idempotency-key", "")
 
 
+def is_refused_by_old_filter(name: str, value: Any) -> bool:
+    """An old filter cannot compute a new filter's fingerprint. It may then refuse the retry, but never run it."""
+    retries_new_key = name.endswith((f".{NEW}-then-{OLD}-filter", f".{OLD}-at-{NEW}-server"))
+    return retries_new_key and isinstance(value, list) and str(value[-1]).startswith(RULE_CHANGED)
+
+
 def compare(observations: list[Observation], exceptions: dict[str, comparison.Excuse]) -> list[str]:
     alone: Results = {}
     expected: Results = {}
     found: Results = {}
     report = []
     for name, subject, value in observations:
+        if is_refused_by_old_filter(name, value):
+            continue
         expected[name] = alone.setdefault(subject, value)
         # The requests of two filters have one name for all pairs of servers.
         if found.get(name, expected[name]) == expected[name]:

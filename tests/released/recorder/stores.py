@@ -119,7 +119,9 @@ class Redis(Store):
     def start(self) -> None:
         self.port = self.stage.reserve_port()
         address = ["--bind", "127.0.0.1", "--port", str(self.port)]
-        self.stage.start("redis", [str(self.programs.redis), *address, "--save", ""])
+        # `latchkey init` wants an append-only file. Each start gets a new one.
+        log = ["--dir", str(self.stage.folder), "--appendonly", "yes", "--appenddirname", f"redis-{self.port}"]
+        self.stage.start("redis", [str(self.programs.redis), *address, *log, "--save", ""])
         self.stage.wait_for("redis", lambda: self.ask(b"PING") == b"PONG")
         self.url = f"redis://127.0.0.1:{self.port}"
 

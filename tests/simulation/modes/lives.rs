@@ -228,7 +228,7 @@ async fn a_new_key_runs_exactly_if_no_earlier_key_may_have_paid() {
             conditions: true,
             ..Plan::draw(&mut random)
         };
-        let mut shop = Shop::open(plan).await;
+        let mut shop = Shop::open_with(plan, &json!({"on_store_loss": "continue"})).await;
         for order in 10..30 {
             let (order, story) = (format!("order-{order}"), vec![format!("seed {seed}")]);
             let mut life = Life {

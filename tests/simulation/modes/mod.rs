@@ -3,8 +3,10 @@
 //! `forecasts` plays one history in both modes. `lives` switches between them, and has operators and restores.
 //! `sessions` has tabs under `one_at_a_time`, and `repeats` a shop that charges each of them. `conditions` has
 //! bodies and responses that are hard to read. `moves` has a store that has moved, and `not_done` a proxy that
-//! calls each response not done. `renames` has gateways that name clients in two ways.
+//! calls each response not done. `renames` has gateways that name clients in two ways, and `callers` one
+//! client for all.
 
+mod callers;
 mod conditions;
 mod forecasts;
 mod lives;

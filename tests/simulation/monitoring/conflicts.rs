@@ -93,7 +93,7 @@ async fn each_request_that_finds_its_key_order_or_session_running_is_one_conflic
     let guards = [
         (json!({}), "a"),
         (json!({"once_per": "body:order"}), "b"),
-        (json!({"one_at_a_time": "body:order"}), "a"),
+        (json!({"one_at_a_time": "body:order", "cooldown_s": 0}), "a"),
     ];
     for (mut fields, key) in guards {
         fields["execute"] = json!({"direct": true, "timeout_ms": 20_000});

@@ -96,6 +96,7 @@ impl Request {
 fn rule(name: &str, fields: &Value) -> Value {
     let mut rule = json!({
         "name": name, "paths": [format!("/{name}")], "client": {"header": "x-client"}, "execute": {"direct": true},
+        "on_conflict": {"reject": {}},
     });
     rule.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     rule

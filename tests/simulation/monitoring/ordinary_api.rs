@@ -57,7 +57,8 @@ async fn the_same_key_in_two_headers_runs_once_and_two_keys_do_not_run() {
 async fn an_ignored_key_is_noted_if_it_came_before_the_gateways_first_report() {
     let mut site = Site::open().await;
     site.is_cut_off = true;
-    site.start_gateway(configuration(&[rule("payments", &json!({}))])).await;
+    let fields = json!({"match": {"methods": ["POST"]}});
+    site.start_gateway(configuration(&[rule("payments", &fields)])).await;
 
     site.send(0, payment("ignored").with(":method", "PUT").unguarded()).await;
     site.pass(30).await;
@@ -71,7 +72,8 @@ async fn an_ignored_key_is_noted_if_it_came_before_the_gateways_first_report() {
 #[tokio::test(start_paused = true)]
 async fn an_ignored_key_is_noted_for_hours_until_the_gateway_has_restarted() {
     let mut site = Site::open().await;
-    let rules = configuration(&[rule("payments", &json!({"key": {"required": false}}))]);
+    let fields = json!({"key": {"required": false}, "match": {"methods": ["POST", "PATCH"]}});
+    let rules = configuration(&[rule("payments", &fields)]);
     site.start_gateway(rules.clone()).await;
     let put = |key| payment(key).with(":method", "PUT").unguarded();
 

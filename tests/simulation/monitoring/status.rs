@@ -248,7 +248,7 @@ async fn an_hour_of_declines_double_clicks_and_a_scanner_stays_all_clear() {
 async fn sessions_that_stay_taken_are_a_note_until_they_take_the_place_of_successes() {
     for healthy_s in [30, 33, 37] {
         let mut shop = Shop { site: Site::open().await, payments: 0 };
-        let fields = json!({"one_at_a_time": "cookie:sessionid", "on_conflict": {"wait": {"timeout_ms": 2000}}});
+        let fields = json!({"one_at_a_time": "cookie:sessionid", "cooldown_s": 0, "on_conflict": {"wait": {"timeout_ms": 2000}}});
         shop.site.start_gateway(configuration(&[rule("payments", &fields)])).await;
         let session =
             |number: u64| payment(number).with("cookie", format!("sessionid={number:020}"));

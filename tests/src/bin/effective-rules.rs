@@ -47,7 +47,7 @@ fn rule(rule: &Rule) -> Value {
     let fingerprint = rule.fingerprints.first().map(|it| {
         json!({
             "body": it.body, "body_exclude": it.body_exclude, "headers": it.headers,
-            "host": it.host, "normalize": it.normalize, "query_exclude": it.query_exclude,
+            "host": it.host, "normalize": it.with_default_formats().normalize, "query_exclude": it.query_exclude,
         })
     });
     json!({

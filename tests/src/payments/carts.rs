@@ -69,7 +69,7 @@ impl Carts {
     /// When `setup` lacks the text that this replaces.
     pub fn stand_behind(&self, setup: &mut Setup) -> anyhow::Result<()> {
         let sessions = json!({
-            "name": "sessions", "paths": ["/sessions"], "one_at_a_time": "cookie:sessionid",
+            "name": "sessions", "paths": ["/sessions"], "one_at_a_time": "cookie:sessionid", "cooldown_s": 0,
             "on_conflict": { "wait": { "timeout_ms": 120_000 } },
         });
         let api = json!({

@@ -33,6 +33,7 @@ fn rule(book: &str, execute: &Value, on_ambiguous: &str) -> Value {
         "client": { "header": "x-client-id", "missing": "reject" },
         "execute": execute,
         "lease_ms": LEASE_MS,
+        "on_conflict": { "reject": {} },
         "on_ambiguous": on_ambiguous,
         // Tests need more re-executions than a healthy service.
         "retry": { "budget": { "min_per_s": 1000 }, "client_budget": null },

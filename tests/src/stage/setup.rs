@@ -130,7 +130,9 @@ impl Yaml {
     pub fn insert_before(&mut self, line: &str, block: &str) -> anyhow::Result<()> {
         let mut lines: Vec<&str> = self.0.lines().collect();
         let is_it = |it: &&str| it.trim_start().starts_with(line);
-        let at = lines.iter().position(is_it).with_context(|| missing(line))?;
+        // `- name: latchkey` is also the beginning of another name.
+        let whole = lines.iter().position(|it| it.trim() == line);
+        let at = whole.or_else(|| lines.iter().position(is_it)).with_context(|| missing(line))?;
         let indent = " ".repeat(lines[at].len() - lines[at].trim_start().len());
         let block: Vec<_> = block.lines().map(|line| format!("{indent}{line}")).collect();
         lines.splice(at..at, block.iter().map(String::as_str));

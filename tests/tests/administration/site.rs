@@ -45,7 +45,11 @@ pub(crate) async fn with(
     proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<()>,
 ) {
     let rules = |setup: &mut Setup| {
-        setup.rule("payments")["on_store_loss"] = on_store_loss.into();
+        // The tests rely on the default for `reject`.
+        if on_store_loss != "reject" {
+            setup.rule("payments")["on_store_loss"] = on_store_loss.into();
+        }
+        setup.rule("direct")["on_store_loss"] = "continue".into();
         setup.be_patient()
     };
     with_rules(url, rules, proof).await;

@@ -28,7 +28,7 @@ async fn expect_commands_to_work(url: &str, port: u16) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_wait_for_a_redis_that_is_too_slow_for_gateways() -> anyhow::Result<()> {
-    let redis = RedisServer::start(&[]).await;
+    let redis = RedisServer::start(&["--appendonly", "yes"]).await;
     expect_commands_to_work("redis://ADDRESS", redis.port).await
 }
 

@@ -32,8 +32,7 @@ pub(crate) fn against(new: &Version, old: &Version) -> anyhow::Result<Report> {
         file.pointer_mut(parent).context("unknown pointer")?[field] = fix["value"].clone();
     }
     // These are about the new file alone, and not about the change.
-    let of_the_file =
-        ["rule-shadowed", "conflict-choice-missing", "key-optional-by-default", "proxy-repeats"];
+    let of_the_file = ["rule-shadowed", "key-optional-by-default"];
     let ids =
         ids(&findings).filter(|id| !id.starts_with("client") && !of_the_file.contains(&&**id));
     Ok(Report { ids: ids.collect(), fails, fixed })

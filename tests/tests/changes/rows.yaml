@@ -19,7 +19,7 @@
     execute from attached: { old: *attached }
     execute.timeout_ms: { new: { execute: { timeout_ms: 300000 } }, check: [protection-dropped] }
     lease_ms: { new: { lease_ms: 300000 } }
-    on_conflict: { new: { on_conflict: { wait: { timeout_ms: 1 } } } }
+    on_conflict: { new: { on_conflict: { reject: null, wait: { timeout_ms: 1 } } } }
     outcomes to final: { new: { outcomes: { final: [429, 500] } } }
     outcomes to retryable: { new: { outcomes: { retryable: [500] } } }
     retry.budget: { new: { retry: { budget: { min_per_s: 1000 } } } }
@@ -128,9 +128,9 @@
   fix: true
   rows:
     # Duplicates get an answer at once, and the limit of bodies stays.
-    source added: { both: &plain { on_conflict: { reject: {} }, request_body_max_bytes: 1048576 }, old: { key: { body: id } }, new: { source: stripe-events } }
+    source added: { both: &plain { request_body_max_bytes: 1048576 }, old: { key: { body: id } }, new: { source: stripe-events } }
     source removed: { both: *plain, old: { source: stripe-events }, new: { key: { body: id } }, check: [keys-forgotten, keys-keep-old-terms, protection-dropped] }
-    source replaced: { both: { on_conflict: { reject: {} }, request: { headers: { webhook-id: hook-KEY } } }, old: { source: stripe-events }, new: { source: standard-webhooks }, check: [keys-forgotten, keys-keep-old-terms, protection-dropped] }
+    source replaced: { both: { request: { headers: { webhook-id: hook-KEY } } }, old: { source: stripe-events }, new: { source: standard-webhooks }, check: [keys-forgotten, keys-keep-old-terms, protection-dropped] }
     profile to acp: { new: { profile: acp } }
     profile to ucp: { new: { profile: ucp } }
 

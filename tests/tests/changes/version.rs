@@ -18,7 +18,8 @@ impl Version {
         // No timeout ends during a test, however slow the machine is.
         let mut rule = json!({
             "name": "payments",
-            "match": { "path_prefix": "/payments" },
+            "match": { "path_prefix": "/payments", "methods": ["POST", "PATCH"] },
+            "on_conflict": { "reject": {} },
             "client": { "header": "x-client-id" },
             "execute": { "cluster": "latchkey_execute", "timeout_ms": 600_000 },
             "lease_ms": 600_000,

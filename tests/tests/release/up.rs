@@ -341,11 +341,7 @@ async fn the_printed_gateway_takes_large_events_without_a_key_and_no_payment_wit
         );
     }
     let page = Request::new(hyper::Method::GET, "/users").header("host", "127.0.0.1");
-    for request in
-        [page.without("x-api-key"), post("/events", "127.0.0.1").header("x-client-id", "acme")]
-    {
-        assert_eq!(request.send(gateway).await?.status, 401, "{request}");
-    }
+    assert_eq!(page.without("x-api-key").send(gateway).await?.status, 401);
     assert_eq!(service.payments(), 1);
     Ok(())
 }

@@ -86,9 +86,10 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
         created_at_us: duplicate.created_at_us,
         at_us: duplicate.at_us,
         cause: match duplicate.cause {
-            Cause::UnknownOutcome | Cause::SessionUnknown | Cause::SessionRetried => {
-                DuplicateCause::UnknownOutcome
-            }
+            Cause::UnknownOutcome
+            | Cause::Resent
+            | Cause::SessionUnknown
+            | Cause::SessionRetried => DuplicateCause::UnknownOutcome,
             Cause::GatewayLost => DuplicateCause::GatewayLost,
             Cause::LateResponse => DuplicateCause::LateResponse,
             Cause::LateDone => DuplicateCause::LateDone,
@@ -101,6 +102,7 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
         }
         .into(),
         observed: duplicate.is_observed,
+        resent: duplicate.cause == Cause::Resent,
         check: duplicate.check.map(check),
     }
 }

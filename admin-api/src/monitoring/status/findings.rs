@@ -263,10 +263,13 @@ impl Facts {
     }
 
     fn data_loss(&self) -> Option<Finding> {
-        self.loss.as_ref()?;
+        let consequence = self.loss.as_ref()?.consequence();
         let text = "The store has lost data, so retries can run again".to_owned();
-        let remedy = "Restore the store if you can, and then acknowledge the loss.";
-        Some(urgent(line(FindingKind::DataLoss, text, "/", remedy)))
+        let remedy = format!(
+            "{consequence} Restore the store if you can, and then run `latchkey store acknowledge \
+             --reason TEXT`."
+        );
+        Some(urgent(line(FindingKind::DataLoss, text, "/", &remedy)))
     }
 
     /// The requests that may have run twice. They stay until an operator has checked them, however

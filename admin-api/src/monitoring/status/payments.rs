@@ -283,8 +283,7 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
             "abandoned",
             "/traffic",
             "Clients hang up before your service responds, and have not got the result since. \
-             Their requests may still run. Find out why your service is slow. If retries get 409, \
-             let them wait: add `\"on_conflict\": { \"wait\": {} }` to the rule.",
+             Their requests may still run. Find out why your service is slow.",
         ),
         Statistic::Result(RequestResult::RequestInProgress) => (
             RequestResult::RequestInProgress.name(),

@@ -16,11 +16,16 @@ pub use target::{Target, overrides_method};
 use crate::bounds::PATH_BYTES_MAX;
 use crate::http::condition::Condition;
 
+/// The methods that a rule guards by default only if the request has a key.
+pub const KEYED_METHODS: [&str; 2] = ["PUT", "DELETE"];
+
 /// Which requests a rule guards. A request must match every field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Match {
     /// The HTTP methods that the rule matches, in upper case.
     pub methods: Vec<String>,
+    /// Whether the rule also guards [`KEYED_METHODS`]. [`Self::matches`] does not count them.
+    pub has_keyed_methods: bool,
     /// The hosts that the rule matches. Empty means all hosts.
     pub hosts: Vec<Host>,
     /// The paths that the rule matches, without a query, and in lower case if case is ignored. If
@@ -69,6 +74,7 @@ impl Match {
     /// Matches no request.
     pub const NONE: &Self = &Self {
         methods: Vec::new(),
+        has_keyed_methods: false,
         hosts: Vec::new(),
         paths: Vec::new(),
         ignore_case: true,
@@ -133,6 +139,35 @@ impl Match {
     #[must_use]
     pub fn has_method(&self, target: &Target<'_>) -> bool {
         target.methods.iter().any(|method| self.lists_method(method))
+    }
+
+    /// The methods that the rule guards only if the request has a key.
+    #[must_use]
+    pub const fn keyed_methods(&self) -> &'static [&'static str] {
+        if self.has_keyed_methods { &KEYED_METHODS } else { &[] }
+    }
+
+    /// Each method of which the rule can guard a request.
+    pub fn all_methods(&self) -> impl Iterator<Item = &str> {
+        self.methods.iter().map(String::as_str).chain(self.keyed_methods().iter().copied())
+    }
+
+    /// Whether the request has one of the [`Self::keyed_methods`].
+    #[must_use]
+    pub fn has_keyed_method(&self, target: &Target<'_>) -> bool {
+        target.methods.iter().any(|method| self.lists_keyed_method(method))
+    }
+
+    pub(crate) fn lists_keyed_method(&self, method: &[u8]) -> bool {
+        self.keyed_methods().iter().any(|keyed| keyed.as_bytes().eq_ignore_ascii_case(method))
+    }
+
+    /// Whether the rule guards a request to this target if the request has a key.
+    #[must_use]
+    pub fn matches_with_key(&self, target: &Target<'_>) -> bool {
+        self.has_keyed_method(target)
+            && target.paths().any(|path| self.lists_path(path))
+            && self.has_host(&target.host)
     }
 
     fn lists_method(&self, method: &[u8]) -> bool {

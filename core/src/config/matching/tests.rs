@@ -3,6 +3,7 @@ use super::*;
 fn on(hosts: &[&str], path: PathMatch) -> Match {
     Match {
         when: None,
+        has_keyed_methods: false,
         methods: vec!["POST".to_owned()],
         hosts: hosts.iter().map(|host| Host::new(host)).collect(),
         paths: vec![path],

@@ -98,12 +98,12 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) one_at_a_time: Option<String>,
-    /// With `one_at_a_time`: how long the session stays taken after a request that may have paid. Use it if your shop
-    /// does not refuse a repeat. Meanwhile, the session's requests under a rule with a cooldown get 409
-    /// `idempotency-may-have-paid`. A decline, a plain refusal and `not_done` start no cooldown.
+    /// With `one_at_a_time`: how long the session stays taken after a request that may have paid. The default is 60 s.
+    /// Meanwhile, the session's requests under a rule with a cooldown get 409 `idempotency-may-have-paid`. A
+    /// decline, a plain refusal and `not_done` start no cooldown. Write 0 for a step that does not pay.
     ///
     /// ```json
-    /// "one_at_a_time": "cookie:sessionid", "cooldown_s": 60
+    /// "one_at_a_time": "cookie:sessionid", "cooldown_s": 0
     /// ```
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = crate::bounds::COOLDOWN_MAX_S)))]
@@ -145,11 +145,22 @@ pub(in crate::config) struct Rule {
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = crate::retention::strangers::KEYS_MAX_LIMIT)))]
     pub(in crate::config) stranger_keys_max: Option<u32>,
     /// What a retry must have in common with the first request. By default, that is the method, host, path,
-    /// query, content type, content encoding and body.
+    /// query, content type, content encoding and body, [and some headers](keys.md#headers-that-a-retry-repeats).
     #[serde(default)]
     pub(in crate::config) fingerprint: Fingerprint,
+    /// The encoding of a request's or a response's body that declares none, such as `windows-1252` or
+    /// `shift_jis`. The default is `utf-8`. It decides which names a body has, so keep its old value in
+    /// `previous` if you change it.
+    ///
+    /// ```json
+    /// "charset": "windows-1252"
+    /// ```
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) charset: Option<String>,
     /// Lets the rule find the keys that it stored before you changed it. Each entry has the old values of
-    /// the fields that you changed: `namespace`, `profile`, `source`, `key`, `once_per`, `orders`, `client` or `fingerprint`.
+    /// the fields that you changed: `namespace`, `profile`, `source`, `key`, `once_per`, `orders`, `client`, `charset` or
+    /// `fingerprint`.
     /// Copy each of these fields as a whole, and write `null` for a field that the rule did not have.
     ///
     /// Put the latest change first. A rule can have 7 entries, or 3 together with `previous_namespace` or `orders`.
@@ -182,10 +193,10 @@ pub(in crate::config) struct Rule {
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) held_ttl_s: u64,
     /// What a duplicate gets while the first request is still running. Use either `reject` or `wait`. The
-    /// default is `reject`.
+    /// default is `wait`.
     ///
     /// ```json
-    /// "on_conflict": { "wait": { "timeout_ms": 35000 } }
+    /// "on_conflict": { "reject": {} }
     /// ```
     #[serde(default)]
     pub(in crate::config) on_conflict: OnConflict,
@@ -203,10 +214,11 @@ pub(in crate::config) struct Rule {
     /// What happens to a request while the Latchkey server or its store is unavailable.
     #[serde(default)]
     pub(in crate::config) on_state_failure: OnStateFailure,
-    /// What happens after the store has lost data, until an operator acknowledges the loss. `reject` costs
-    /// each guarded request one more round trip to the store, also while nothing is lost.
-    #[serde(default)]
-    pub(in crate::config) on_store_loss: OnStoreLoss,
+    /// What happens after the store has lost data, until an operator acknowledges the loss. The default is
+    /// `reject`, which costs each guarded request one more round trip to the store. It is `continue` for a
+    /// rule that accepts repeats anyway: with `reexecute`, `on_state_failure: pass` or `one_at_a_time`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::config) on_store_loss: Option<OnStoreLoss>,
     /// Says what the responses of your service mean. Each list takes statuses from 200 to 599, and conditions on
     /// `status`, `header:NAME` and `body:FIELD`. A condition outranks a bare status. The lists do not
     /// apply to Envoy's own responses.
@@ -231,7 +243,7 @@ pub(in crate::config) struct Rule {
     #[serde(default)]
     pub(in crate::config) retry: Retry,
     /// Whether a route's `retry_policy` still applies to requests that pass this rule unguarded, such as
-    /// those without a key. `envoy-config` writes `keep` if your policies repeat only unsent requests.
+    /// those without a key.
     #[serde(default)]
     pub(in crate::config) unkeyed_retries: UnkeyedRetries,
 }
@@ -259,6 +271,9 @@ pub(in crate::config) struct Previous {
     pub(in crate::config) orders: Option<String>,
     /// All of the old `client`.
     pub(in crate::config) client: Option<Client>,
+    /// The old `charset`.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) charset: Option<String>,
     /// All of the old `fingerprint`.
     pub(in crate::config) fingerprint: Option<Fingerprint>,
 }
@@ -271,8 +286,13 @@ pub(in crate::config) struct Previous {
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Match {
     /// The methods to guard, in capitals. CONNECT, OPTIONS and TRACE cannot be guarded.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<Method>", length(min = 1, max = METHODS_MAX)))]
-    pub(in crate::config) methods: Vec<String>,
+    ///
+    /// The default is POST and PATCH. Without this field, the rule also guards a PUT or DELETE that has a key
+    /// and matches no other rule, unless the rule is for orders, sessions or events, or makes its keys
+    /// from a whole body, a path or a cookie.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<Method>>", length(min = 1, max = METHODS_MAX)))]
+    pub(in crate::config) methods: Option<Vec<String>>,
     /// Up to 64 hosts, without ports. `*.example` matches all subdomains, but not `example` itself. An
     /// empty list matches all hosts.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HOSTS_MAX)))]
@@ -369,7 +389,11 @@ pub(in crate::config) struct Key {
     pub(in crate::config) length_max: usize,
     /// Which key your service gets. The upstream key is made from the client's name and its key, so two
     /// clients never have the same one.
-    pub(in crate::config) upstream: UpstreamKey,
+    ///
+    /// The default is `derived`. Under `hold`, it is `operation` for a request without a body, which a proxy
+    /// behind Envoy would otherwise repeat.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::config) upstream: Option<UpstreamKey>,
 }
 
 /// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`.
@@ -398,7 +422,8 @@ pub(in crate::config) struct Client {
     /// verify certificates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) uri_san: bool,
-    /// Treats all callers as one client with this name. They can then get each other's responses.
+    /// Treats all callers as one client with this name. They share their keys, and only a request with the
+    /// first one's credentials gets its response.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) fixed: Option<String>,
     /// Keeps this rule's clients apart from clients of the same name in other rules. With the realm
@@ -429,6 +454,7 @@ pub(in crate::config) struct Fingerprint {
     /// duplicate names or lone surrogates.
     pub(in crate::config) body: BodyMode,
     /// Up to 32 headers that a retry must repeat with the same values. `cookie:NAME` is one cookie.
+    /// A credential in this list replaces those that a fixed or anonymous client compares by default.
     ///
     /// ```json
     /// "fingerprint": { "headers": ["x-api-version"] }
@@ -456,12 +482,14 @@ pub(in crate::config) struct Fingerprint {
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HEADERS_MAX)))]
     pub(in crate::config) body_exclude: Vec<String>,
-    /// Formats whose bytes can differ in a retry, although their content is the same.
+    /// Formats whose bytes can differ in a retry, although their content is the same. The default is
+    /// `["multipart"]`.
     ///
     /// ```json
-    /// "fingerprint": { "normalize": ["multipart"] }
+    /// "fingerprint": { "normalize": ["form", "multipart"] }
     /// ```
-    pub(in crate::config) normalize: Vec<Format>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::config) normalize: Option<Vec<Format>>,
     /// The settings of `fingerprint` that you had before a change, so that retries of older keys still
     /// match. An entry takes the same fields as `fingerprint`, except `previous`. The number of
     /// fingerprints times the number of `secrets` can be at most 8.
@@ -489,7 +517,8 @@ pub(in crate::config) struct Recipe {
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HEADERS_MAX)))]
     pub(in crate::config) body_exclude: Vec<String>,
     /// As `normalize` above.
-    pub(in crate::config) normalize: Vec<Format>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::config) normalize: Option<Vec<Format>>,
     /// As `query_exclude` above.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HEADERS_MAX)))]
     pub(in crate::config) query_exclude: Vec<String>,
@@ -580,10 +609,10 @@ pub(in crate::config) struct Reject {
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Wait {
     /// How long the duplicate waits before it gets 409, 1 to 300,000 ms. Keep the listener's
-    /// `stream_idle_timeout` above this time. For `"wait": {}`, `envoy-config` writes the rule's timeout plus 5 s.
-    #[serde(default = "Wait::timeout_ms")]
+    /// `stream_idle_timeout` above this time. The default is the rule's timeout plus 5 s.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = WAIT_MAX_MS)))]
-    pub(in crate::config) timeout_ms: u32,
+    pub(in crate::config) timeout_ms: Option<u32>,
     /// The 409 after the timeout has a random `Retry-After` of one to two times this value, which is 1 to
     /// 3,600 s.
     #[serde(default = "Reject::retry_after_s")]
@@ -678,10 +707,9 @@ impl Rule {
 }
 
 impl Default for Match {
-    /// The methods that HTTP does not call idempotent (RFC 9110 §9.2.2, draft §1).
     fn default() -> Self {
         Self {
-            methods: vec!["POST".to_owned(), "PATCH".to_owned()],
+            methods: None,
             hosts: Vec::new(),
             path_prefix: None,
             path_exact: None,
@@ -706,27 +734,21 @@ impl Default for Key {
             required: true,
             syntax: KeySyntax::Lenient,
             length_max: 255,
-            upstream: UpstreamKey::Derived,
+            upstream: None,
         }
     }
 }
 
 impl Default for OnConflict {
     fn default() -> Self {
-        Self { reject: Some(Reject { retry_after_s: Reject::retry_after_s() }), wait: None }
+        let wait = Wait { timeout_ms: None, retry_after_s: Reject::retry_after_s() };
+        Self { reject: None, wait: Some(wait) }
     }
 }
 
 impl Reject {
     fn retry_after_s() -> u32 {
         1
-    }
-}
-
-impl Wait {
-    /// Shorter than the usual timeouts of clients.
-    fn timeout_ms() -> u32 {
-        10_000
     }
 }
 

@@ -224,7 +224,7 @@ fn match_when_checks_query_and_headers_before_it_reads_the_request_body() {
         ("/?v=2", "text/plain", "", TooMuch, "a long text", Selection::Other),
     ] {
         let headers = [(":path", path), ("content-type", kind), ("content-length", length)];
-        let request = Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches };
+        let request = Request::new(&rule, &headers, body.as_bytes());
         assert_eq!(request.selection(arrived), expected, "{headers:?} {body}");
     }
 }
@@ -253,8 +253,7 @@ fn contains_fits_one_text_of_a_list_and_is_unknown_for_anything_deeper() {
                 ("application/octet-stream", Arrived::TooMuch),
             ] {
                 let headers = [("content-type", content_type)];
-                let request =
-                    Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches };
+                let request = Request::new(&rule, &headers, body.as_bytes());
                 let found = request.selection(arrived);
                 assert!(
                     found == selection || value == json!([]) && found == Selection::Undecided,
@@ -399,12 +398,7 @@ fn no_beginning_of_a_body_decides_otherwise_than_the_whole_body() {
         {
             let headers = [("content-type", kind)];
             let after = |size, arrived| {
-                Request {
-                    headers: &headers,
-                    body: &body.as_bytes()[..size],
-                    matches: &rule.matches,
-                }
-                .selection(arrived)
+                Request::new(&rule, &headers, &body.as_bytes()[..size]).selection(arrived)
             };
             let may_still_fit = expected == Selection::Other && kind.starts_with("multipart");
             for size in 0..body.len() {
@@ -503,8 +497,7 @@ fn a_later_button_or_a_later_member_of_a_large_batch_can_still_be_a_payment() {
     ] {
         let headers = [("content-type", kind)];
         assert_eq!(
-            Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches }
-                .selection(arrived),
+            Request::new(&rule, &headers, body.as_bytes()).selection(arrived),
             expected,
             "{body}"
         );
@@ -524,7 +517,7 @@ fn a_field_with_a_transfer_encoding_fits_if_any_server_would_read_it_so() {
             "--b\r\ncontent-disposition: form-data; name=op\r\ncontent-transfer-encoding: {encoding}\r\n\r\n{value}\r\n--b--"
         );
         let headers = [("content-type", "multipart/form-data; boundary=b")];
-        let request = Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches };
+        let request = Request::new(&rule, &headers, body.as_bytes());
         assert_eq!(request.selection(Arrived::Whole), expected, "{value}");
     }
 }
@@ -552,8 +545,7 @@ fn the_last_reading_of_a_compressed_upload_finds_a_field_behind_a_file() {
     ] {
         let headers =
             [("content-type", "multipart/form-data; boundary=b"), ("content-encoding", codings)];
-        let request =
-            Request { headers: &headers, body: &body[..body.len() - 1], matches: &rule.matches };
+        let request = Request::new(&rule, &headers, &body[..body.len() - 1]);
         assert_eq!(request.selection(Arrived::TooMuch), Selection::Fits, "{codings}");
     }
 }

@@ -43,7 +43,7 @@ rules[0].lease_ms: -1 is invalid. Use a whole number in the field's range, witho
 rules[0].lease_ms: 15000 ms is longer than ttl_s (3 s). Decrease lease_ms or increase ttl_s
 rules[0].lease_ms: 15000 ms is too short, because one timeout of the server would end the lease. Use at least 18000 ms, six times state.timeout_ms
 rules[0].held_ttl_s: 60 s is less than ttl_s (86400 s). Held keys must not expire before others
-rules[0].leese_ms: unknown field. Use one of `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `one_at_a_time`, `cooldown_s`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
+rules[0].leese_ms: unknown field. Use one of `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `one_at_a_time`, `cooldown_s`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `charset`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
 rules[0].on_ambiguous: "guess" is invalid. Use one of `reexecute`, `ask`, `hold`
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
@@ -388,7 +388,7 @@ fn all_configuration_errors_are_reported_at_once_with_their_paths_and_valid_choi
 rules[0].client: "sub" is invalid. Use an object with fields such as `header`, `jwt_claim`, `jwt_payload`, `uri_san`, `fixed`, `realm`, `missing`
 rules[0].on_ambiguous: "retry" is invalid. Use one of `reexecute`, `ask`, `hold`
 rules[0].paths: "/payments" is invalid. Use a list in `[` and `]`
-rules[1]: 7 is invalid. Use an object with fields such as `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `one_at_a_time`, `cooldown_s`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
+rules[1]: 7 is invalid. Use an object with fields such as `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `one_at_a_time`, `cooldown_s`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `charset`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
 rules[2].key.required: "yes" is invalid. Use `true` or `false`, without quotes
 rules[2].paths[0]: 1 is invalid. Use a string in quotes
 rules[2].paths[2]: true is invalid. Use a string in quotes

@@ -93,10 +93,10 @@ fn a_minimal_configuration_gets_defaults() {
     assert_eq!((rule.key.length_max, rule.key.required), (255, true));
     assert_eq!(rule.key.headers, ["idempotency-key"]);
     assert_eq!((rule.key.syntax, rule.key.upstream), (KeySyntax::Lenient, UpstreamKey::Derived));
-    assert_eq!(rule.fingerprints, [Recipe::default()]);
+    assert_eq!(rule.fingerprints, [Recipe { has_default_formats: true, ..Recipe::default() }]);
     let to = ExecuteTo::Cluster("latchkey_execute".to_owned());
     assert_eq!(rule.execute, Execute::Detached { to, timeout_ms: 30_000, listen_ms: 300_000 });
-    assert_eq!(rule.on_conflict, OnConflict { wait_ms: 0, retry_after_s: 1 });
+    assert_eq!(rule.on_conflict, OnConflict { wait_ms: 35_000, retry_after_s: 1 });
     assert_eq!((rule.mismatch_status, rule.on_state_failure), (422, OnStateFailure::Reject));
     assert_eq!(rule.statuses, Statuses::default());
     assert_eq!((rule.store.set_cookie, rule.store.no_store), (false, NoStore::Ignore));

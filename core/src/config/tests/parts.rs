@@ -8,7 +8,7 @@ use super::{Part, Rule, Target, rule_with};
 use crate::request::find_key::Request;
 
 fn order(rule: &Rule, headers: &[(&str, &str)]) -> Option<String> {
-    let request = Request { headers, body: b"", matches: &rule.matches };
+    let request = Request::new(rule, headers, b"");
     request.order(rule.once_per.as_ref()?).ok().map(|order| order.label())
 }
 
@@ -44,11 +44,8 @@ fn a_path_template_with_a_parameter_matches_only_whole_paths() {
 #[test]
 fn a_session_cookie_may_have_any_length_but_no_placeholder_value_such_as_undefined() {
     let rule = rule_with(json!({ "one_at_a_time": "cookie:sid" })).unwrap();
-    let session = |line: &str| {
-        Request { headers: &[("cookie", line)], body: b"", matches: &rule.matches }
-            .key(&rule.key)
-            .unwrap()
-    };
+    let session =
+        |line: &str| Request::new(&rule, &[("cookie", line)], b"").key(&rule.key).unwrap();
     for line in [
         "",
         "sid=",

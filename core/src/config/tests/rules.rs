@@ -77,10 +77,11 @@ fn the_current_fingerprint_recipe_comes_before_the_previous_ones() {
         "headers": ["X-Version"],
         "previous": [{"query_exclude": ["Sig"]}, {}]
     });
-    let present =
-        Recipe { body: BodyMode::Json, headers: vec!["x-version".to_owned()], ..Recipe::default() };
-    let before = Recipe { query_exclude: vec!["Sig".to_owned()], ..Recipe::default() };
-    assert_eq!(rule("fingerprint", fingerprint).fingerprints, [present, before, Recipe::default()]);
+    let plain = Recipe { has_default_formats: true, ..Recipe::default() };
+    let headers = vec!["x-version".to_owned()];
+    let present = Recipe { body: BodyMode::Json, headers, ..plain.clone() };
+    let before = Recipe { query_exclude: vec!["Sig".to_owned()], ..plain.clone() };
+    assert_eq!(rule("fingerprint", fingerprint).fingerprints, [present, before, plain]);
 }
 
 #[test]
@@ -149,7 +150,7 @@ fn on_conflict_configures_whether_a_concurrent_duplicate_is_rejected_or_waits() 
     };
     assert_eq!(on_conflict(json!({"reject": {}})), (0, 1));
     assert_eq!(on_conflict(json!({"reject": {"retry_after_s": 7}})), (0, 7));
-    assert_eq!(on_conflict(json!({"wait": {}})), (10_000, 1));
+    assert_eq!(on_conflict(json!({"wait": {}})), (35_000, 1));
     assert_eq!(on_conflict(json!({"wait": {"timeout_ms": 5, "retry_after_s": 7}})), (5, 7));
 }
 
@@ -272,5 +273,17 @@ fn observe_mode_cannot_predict_the_outcome_after_a_timeout_hang_up_or_envoy_retr
             (expected, was_resent),
             "{status:?} {details}"
         );
+    }
+}
+
+#[test]
+fn a_loss_stops_requests_by_default_unless_the_rule_accepts_repeats() {
+    for (field, value, stops) in [
+        ("on_ambiguous", "hold", true),
+        ("on_ambiguous", "ask", true),
+        ("on_ambiguous", "reexecute", false),
+        ("on_store_loss", "continue", false),
+    ] {
+        assert_eq!(rule(field, json!(value)).heeds_loss, stops, "{field}: {value}");
     }
 }

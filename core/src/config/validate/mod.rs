@@ -98,8 +98,9 @@ fn keep_realms_apart(rules: &mut [Rule]) {
 /// Makes the rule also look up its keys in the `old` namespace, under its current and its previous
 /// settings.
 fn add_namespace(rule: &mut Rule, old: &str) {
-    let Rule { key, once_per, client, fingerprints, previous, .. } = rule.clone();
-    rule.previous.push(Previous { namespace: old.to_owned(), key, once_per, client, fingerprints });
+    let Rule { key, once_per, client, fingerprints, charset, previous, .. } = rule.clone();
+    let namespace = old.to_owned();
+    rule.previous.push(Previous { namespace, key, once_per, client, fingerprints, charset });
 
     let others = previous.into_iter().filter(|entry| entry.namespace != old);
     rule.previous.extend(others.map(|entry| Previous { namespace: old.to_owned(), ..entry }));

@@ -115,7 +115,7 @@ fn multipart_fingerprints_of_0_3_0_still_match_and_flat_uploads_keep_that_format
         ("multipart/mixed; boundary=x", 1),
     ] {
         let variants = recipe.variants(&request(content_type, &body));
-        assert_eq!(*variants[place], recipe, "{content_type}");
+        assert_eq!(variants[place], recipe, "{content_type}");
         assert_ne!(variants[0].checksum(), variants[1].checksum());
     }
     let batch = request("multipart/mixed; boundary=x", &body);

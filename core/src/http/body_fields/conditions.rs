@@ -19,7 +19,8 @@ impl Body<'_> {
             return None;
         }
 
-        let text = decode::text(&content);
+        let decoding = self.decoding.for_type(&HeaderValue::parse(self.content_type));
+        let text = decoding.text(&content);
         let mut parsed = json::read(text.as_bytes(), paths);
         if !parsed.is_valid || is_batch(text.as_bytes(), paths) {
             return None;
@@ -36,6 +37,7 @@ impl Body<'_> {
                 *field = object;
             }
         }
+        decoding.check(&mut fields);
         Some(fields)
     }
 
@@ -47,20 +49,20 @@ impl Body<'_> {
 
 impl Fields<'_> {
     /// All values of a form's field that comes several times.
-    pub(crate) fn repeated(&self, content_type: &[u8], path: &[String]) -> Vec<Vec<u8>> {
-        form::values(&HeaderValue::parse(content_type), &self.content, path)
+    pub(crate) fn repeated(&self, content_type: &[u8], path: &[String]) -> Vec<String> {
+        form::values(&HeaderValue::parse(content_type), &self.content, self.decoding, path)
     }
 
     /// Whether the body is a batch: a JSON array, although the field `paths` expect a single
     /// object.
     pub(crate) fn is_batch(&self, paths: &[&[String]]) -> bool {
-        is_batch(decode::text(&self.content).as_bytes(), paths)
+        is_batch(self.decoding.text(&self.content).as_bytes(), paths)
     }
 
     /// The values at `paths` in each element of a JSON array that is cut off, including the element
     /// with the cut. `[{"op":"get"},{"op":"pay","amo` has two elements.
     pub(crate) fn of_cut_batch(&self, paths: &[&[String]]) -> Vec<Vec<Field>> {
-        let text = decode::text(&self.content);
+        let text = self.decoding.text(&self.content);
         let mut rest = text.as_bytes();
         let mut members = Vec::new();
 
@@ -75,7 +77,7 @@ impl Fields<'_> {
                 Some(Err(_)) | None => next.len(),
             };
             let (member, after) = next.split_at_checked(end).unwrap_or_default();
-            members.push(values_of(member, paths));
+            members.push(self.values_of(member, paths));
             rest = after;
         }
 
@@ -85,18 +87,20 @@ impl Fields<'_> {
     /// The values at `paths` in each element of a JSON array body. `None` if the array is invalid
     /// or too long.
     pub(crate) fn of_batch(&self, paths: &[&[String]]) -> Option<Vec<Vec<Field>>> {
-        let text = decode::text(&self.content);
+        let text = self.decoding.text(&self.content);
         let members: Vec<&RawValue> = serde_json::from_slice(text.as_bytes()).ok()?;
         if members.len() > json::ITEMS_MAX {
             return None;
         }
 
-        Some(members.iter().map(|member| values_of(member.get().as_bytes(), paths)).collect())
+        Some(members.iter().map(|member| self.values_of(member.get().as_bytes(), paths)).collect())
     }
-}
 
-fn values_of(member: &[u8], paths: &[&[String]]) -> Vec<Field> {
-    json::read(member, paths).merge().values
+    fn values_of(&self, member: &[u8], paths: &[&[String]]) -> Vec<Field> {
+        let mut values = json::read(member, paths).merge().values;
+        self.decoding.check(&mut values);
+        values
+    }
 }
 
 /// Whether `text` begins like an array with items. A path such as `0.id` expects an array, so for

@@ -1,4 +1,4 @@
-//! Undoes a body's compression and its character encoding, so that the filter can read its fields.
+//! Undoes a body's compression, so that the filter can read its fields.
 //! A *coding* is one entry of `Content-Encoding`, such as `gzip`.
 
 use std::borrow::Cow;
@@ -108,78 +108,4 @@ fn inflate_up_to(decoder: &mut dyn Read, bytes_max: u64) -> Result<Vec<u8>, Fiel
 fn is_plain_text(body: &[u8]) -> bool {
     let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
     !body.iter().any(is_binary) && std::str::from_utf8(body).is_ok()
-}
-
-/// `bytes` as text, without a byte order mark (RFC 8259 §8.1).
-///
-/// The bytes decide, because a declared `charset` is often missing or wrong. Without a mark, the
-/// zeros of the first character show UTF-16 and UTF-32 (RFC 4627 §3).
-pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {
-    // Each arm has an encoding's byte order mark, and then its pattern for an ASCII character.
-    let wide = match bytes {
-        // UTF-8's mark.
-        [0xef, 0xbb, 0xbf, rest @ ..] => return utf8_or_latin1(rest),
-        [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, _, ..] => utf32(bytes, u32::from_be_bytes),
-        [0xff, 0xfe, 0, 0, ..] | [_, 0, 0, 0, ..] => utf32(bytes, u32::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes),
-        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        _ => None,
-    };
-
-    match wide {
-        Some(text) => Cow::Owned(text.trim_start_matches('\u{feff}').to_owned()),
-        None => utf8_or_latin1(bytes),
-    }
-}
-
-/// Decodes UTF-8, or else Latin-1. The fallback preserves ASCII, and maps different bytes to
-/// different text.
-pub(super) fn utf8_or_latin1(bytes: &[u8]) -> Cow<'_, str> {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => Cow::Borrowed(text),
-        Err(_) => bytes.iter().copied().map(char::from).collect(),
-    }
-}
-
-/// Decodes JSON in Shift JIS, GBK or Big5 as if it were Latin-1, and escapes a character's second
-/// byte if it looks like a backslash. `None` for other charsets, and for UTF-8 that is declared
-/// wrongly.
-pub(super) fn escape_second_bytes(charset: &[u8], json: &[u8]) -> Option<String> {
-    let mut charset = charset.to_ascii_lowercase();
-    charset.retain(u8::is_ascii_alphanumeric);
-    // A lead byte begins a character of two bytes.
-    let is_lead_byte: fn(u8) -> bool = match charset.as_slice() {
-        b"shiftjis" | b"sjis" | b"xsjis" | b"windows31j" | b"cp932" | b"ms932" => {
-            |byte| matches!(byte, 0x81..=0x9f | 0xe0..=0xfc)
-        }
-        b"gbk" | b"gb2312" | b"gb18030" | b"cp936" | b"big5" | b"big5hkscs" | b"cp950" => {
-            |byte| matches!(byte, 0x81..=0xfe)
-        }
-        _ => return None,
-    };
-
-    if std::str::from_utf8(json).is_ok() {
-        return None;
-    }
-
-    let mut text = String::with_capacity(json.len());
-    let mut is_second_byte = false;
-    for &byte in json {
-        if is_second_byte && byte == b'\\' {
-            text.push('\\');
-        }
-        text.push(char::from(byte));
-        is_second_byte = !is_second_byte && is_lead_byte(byte);
-    }
-    Some(text)
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (units, []) = bytes.as_chunks::<2>() else { return None };
-    char::decode_utf16(units.iter().copied().map(unit)).map(Result::ok).collect()
-}
-
-fn utf32(bytes: &[u8], unit: fn([u8; 4]) -> u32) -> Option<String> {
-    let (units, []) = bytes.as_chunks::<4>() else { return None };
-    units.iter().copied().map(unit).map(char::from_u32).collect()
 }

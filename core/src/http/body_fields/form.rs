@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
 use super::field::Field;
-use super::{FORM, decode, json};
+use super::{Body, Decoding, FORM, json};
 use crate::fingerprint::multipart::{self, BodyPart, HeaderValue};
 use crate::fingerprint::{decoded, in_brackets};
 use crate::key::FieldError;
@@ -27,11 +27,15 @@ pub(super) fn is_likely(text: &[u8]) -> bool {
     text.trim_ascii().iter().all(|byte| !matches!(byte, 0..=b' ' | b'<' | b'>'))
 }
 
-pub(super) fn url_encoded(form: &[u8], paths: &[&[String]]) -> Result<Vec<Field>, FieldError> {
+pub(super) fn url_encoded(
+    form: &[u8],
+    decoding: Decoding,
+    paths: &[&[String]],
+) -> Result<Vec<Field>, FieldError> {
     let mut search = Search::new(paths);
     for (name, value) in pairs(form) {
         if search.wants(&name) {
-            search.add(&name, &decode::utf8_or_latin1(&decoded(value)))?;
+            search.add(&name, &decoding.form_value(&decoded(value)))?;
         }
     }
     Ok(search.fields)
@@ -41,10 +45,10 @@ pub(super) fn url_encoded(form: &[u8], paths: &[&[String]]) -> Result<Vec<Field>
 /// neither and is not `multipart/form-data`, as in a batch.
 pub(super) fn multipart(
     content_type: &HeaderValue,
-    body: &[u8],
+    body: Body<'_>,
     paths: &[&[String]],
 ) -> Result<Option<Vec<Field>>, FieldError> {
-    let parts = multipart::parts(content_type, body).ok_or(FieldError::Malformed)?;
+    let parts = multipart::parts(content_type, body.bytes).ok_or(FieldError::Malformed)?;
     let mut search = Search::new(paths);
     let mut has_fields = content_type.kind == b"multipart/form-data";
 
@@ -52,12 +56,12 @@ pub(super) fn multipart(
         let Some(name) = part.name() else { continue };
         has_fields = true;
         if search.wants(&name) {
-            search.add(&name, &decode::text(content(part)?))?;
+            search.add(&name, &decoding_of(part, body.decoding).text(content(part)?))?;
         }
     }
 
     if let Some(root) = root(content_type, &parts) {
-        let text = decode::text(content(root)?);
+        let text = decoding_of(root, body.decoding).text(content(root)?);
         if json::is_likely(text.as_bytes()) {
             has_fields = true;
             for (field, path) in search.fields.iter_mut().zip(paths) {
@@ -70,7 +74,12 @@ pub(super) fn multipart(
 }
 
 /// All values of the form field at `path`. Empty if `body` is no form.
-pub(super) fn values(content_type: &HeaderValue, body: &[u8], path: &[String]) -> Vec<Vec<u8>> {
+pub(super) fn values(
+    content_type: &HeaderValue,
+    body: &[u8],
+    decoding: Decoding,
+    path: &[String],
+) -> Vec<String> {
     let names = [in_brackets(&path.join(".")), Some(path.join("."))];
     let is_wanted = |name: &[u8]| names.iter().flatten().any(|wanted| wanted.as_bytes() == name);
 
@@ -78,8 +87,9 @@ pub(super) fn values(content_type: &HeaderValue, body: &[u8], path: &[String]) -
         let mut values = Vec::new();
         for part in &parts {
             if part.name().is_some_and(|name| is_wanted(&name)) {
-                values.push(part.content.to_vec());
-                values.extend(without_encoding(part));
+                let text = |bytes: &[u8]| decoding_of(part, decoding).text(bytes).into_owned();
+                values.push(text(part.content));
+                values.extend(without_encoding(part).as_deref().map(text));
             }
         }
         return values;
@@ -91,7 +101,13 @@ pub(super) fn values(content_type: &HeaderValue, body: &[u8], path: &[String]) -
         return Vec::new();
     }
 
-    pairs(body).filter(|(name, _)| is_wanted(name)).map(|(_, value)| decoded(value)).collect()
+    let wanted = pairs(body).filter(|(name, _)| is_wanted(name));
+    wanted.map(|(_, value)| decoding.form_value(&decoded(value)).into_owned()).collect()
+}
+
+/// A part can declare its own charset.
+fn decoding_of(part: &BodyPart<'_>, of_body: Decoding) -> Decoding {
+    of_body.for_type(&HeaderValue::parse(part.header("content-type")))
 }
 
 /// The main part of a `multipart/related` body. There, one part is the document, and the others are

@@ -3,7 +3,7 @@
 //!
 //! If a service can find a field, so must the filter. Otherwise a request with an optional key
 //! would pass unguarded, and its retry would run again. So the filter undoes what frameworks undo:
-//! compression, byte order marks and charsets (`decode.rs`). Then it reads JSON, a form or a
+//! compression (`decode.rs`), byte order marks and charsets (`text.rs`). Then it reads JSON, a form or a
 //! multipart body. It also accepts the JSON that only lenient parsers accept (`lenient.rs`).
 //!
 //! If that fails, the body is unreadable, which is never the same as a body without the field.
@@ -15,12 +15,14 @@ mod field;
 mod form;
 pub(crate) mod json;
 mod lenient;
+mod text;
 
 use std::borrow::Cow;
 
 pub(crate) use beginning::OPEN;
 pub(crate) use field::Field;
 pub(crate) use form::pairs;
+pub use text::{Charset, Decoding};
 
 use crate::fingerprint::multipart::HeaderValue;
 use crate::key::FieldError;
@@ -38,6 +40,7 @@ pub(crate) struct Body<'a> {
     /// All lines of `Content-Encoding`, with commas between them.
     pub(crate) codings: &'a [u8],
     pub(crate) bytes: &'a [u8],
+    pub(crate) decoding: Decoding,
 }
 
 /// The values that a body has at the requested field paths.
@@ -47,6 +50,8 @@ pub(crate) struct Fields<'a> {
     pub(crate) reading: Reading,
     /// The body without its compression.
     pub(crate) content: Cow<'a, [u8]>,
+    /// How `content` becomes text.
+    pub(crate) decoding: Decoding,
     /// Whether [`Body::read_plain`], by which old keys are found, is known to return the same
     /// values.
     pub(crate) is_plain: bool,
@@ -75,36 +80,39 @@ impl<'a> Body<'a> {
             Err(error) => return self.without_fields(paths, Reading::Unreadable(error)),
         };
 
-        let Fields { values, reading, is_plain, .. } =
-            Body { bytes: &content, ..self }.read_uncompressed(paths);
+        let content_type = HeaderValue::parse(self.content_type);
+        let decoding = self.decoding.for_type(&content_type);
+        let Fields { mut values, reading, is_plain, .. } =
+            Body { bytes: &content, decoding, ..self }.read_uncompressed(&content_type, paths);
+        decoding.check(&mut values);
+
         let is_plain = is_plain && matches!(content, Cow::Borrowed(_));
-        Fields { values, reading, content, is_plain }
+        Fields { values, reading, content, decoding, is_plain }
     }
 
     /// Tries the body as multipart, as a declared form, as strict JSON, and then as anything else.
-    fn read_uncompressed(self, paths: &[&[String]]) -> Fields<'a> {
-        let content_type = HeaderValue::parse(self.content_type);
-
+    fn read_uncompressed(self, content_type: &HeaderValue, paths: &[&[String]]) -> Fields<'a> {
         // Many servers read JSON whatever the content type says.
         if content_type.is_multipart() && !json::is_likely(self.bytes) {
-            return match form::multipart(&content_type, self.bytes, paths) {
+            return match form::multipart(content_type, self, paths) {
                 Ok(Some(values)) => self.with_fields(values, Reading::Complete),
                 Ok(None) => self.without_fields(paths, Reading::OtherFormat),
                 Err(error) => self.without_fields(paths, Reading::Unreadable(error)),
             };
         }
 
-        let text = decode::text(self.bytes);
+        let text = self.decoding.text(self.bytes);
         let text = text.as_bytes();
 
         let is_declared_form = content_type.kind == FORM.as_bytes();
         if is_declared_form {
-            match form::url_encoded(text, paths) {
-                Ok(values) if is_form(text, &values) => {
+            match self.read_form(text, paths) {
+                Ok(values) if self.is_form(text, &values) => {
                     return self.with_fields(values, Reading::Complete);
                 }
                 // This is JSON with a form's content type.
                 Ok(_) => {}
+                Err(_) if !self.is_form(text, &[]) && self.decoding != Decoding::Guessed => {}
                 Err(error) => return self.without_fields(paths, Reading::Unreadable(error)),
             }
         }
@@ -118,7 +126,7 @@ impl<'a> Body<'a> {
             return Fields { is_plain, ..self.with_fields(values, Reading::Complete) };
         }
 
-        self.read_other(&content_type, text, paths, values)
+        self.read_other(content_type, text, paths, values)
     }
 
     /// Reads a `text` that is neither a declared form nor strict JSON. `values` are the fields that
@@ -152,7 +160,7 @@ impl<'a> Body<'a> {
 
         // Some servers take a body without a content type for a form.
         if kind.is_empty() && form::is_likely(text) {
-            match form::url_encoded(text, paths) {
+            match self.read_form(text, paths) {
                 Ok(found) if has_any(&found) => return self.with_fields(found, Reading::Complete),
                 Ok(_) => {}
                 Err(error) => return self.with_fields(values, Reading::Unreadable(error)),
@@ -171,11 +179,7 @@ impl<'a> Body<'a> {
         paths: &[&[String]],
         values: Vec<Field>,
     ) -> Fields<'a> {
-        // In Shift JIS, GBK and Big5, a character's second byte can look like a backslash, which
-        // would begin an escape in a JSON string. `escaped` is `None` for other charsets.
-        let escaped = content_type
-            .parameter("charset")
-            .and_then(|charset| decode::escape_second_bytes(charset, self.bytes));
+        let escaped = self.decoding.guess_json(content_type, self.bytes);
         let document = escaped.as_ref().map_or(text, String::as_bytes);
         match json::read_leniently(document, paths) {
             Some(found) => self.with_fields(found, Reading::Complete),
@@ -186,19 +190,29 @@ impl<'a> Body<'a> {
         }
     }
 
+    /// Reads the body as a URL-encoded form, whose values become text one by one. Old keys have
+    /// decoded the whole body first, which gave `text`.
+    fn read_form(self, text: &[u8], paths: &[&[String]]) -> Result<Vec<Field>, FieldError> {
+        let unmarked = self.bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(self.bytes);
+        let form = if self.decoding == Decoding::Guessed { text } else { unmarked };
+        form::url_encoded(form, self.decoding, paths)
+    }
+
+    /// Whether a body that is declared as a form really is one. `curl -d` sends JSON with that content
+    /// type. Old keys took it for a form if it seemed to have a field, as in a link with `&order=desc`.
+    pub(crate) fn is_form(self, text: &[u8], fields_as_form: &[Field]) -> bool {
+        !text.trim_ascii_start().starts_with(b"{")
+            || (self.decoding == Decoding::Guessed && has_any(fields_as_form))
+    }
+
     pub(crate) fn without_fields(self, paths: &[&[String]], reading: Reading) -> Fields<'a> {
         self.with_fields(vec![Field::Missing; paths.len()], reading)
     }
 
     fn with_fields(self, values: Vec<Field>, reading: Reading) -> Fields<'a> {
-        Fields { values, reading, content: Cow::Borrowed(self.bytes), is_plain: false }
+        let Self { bytes, decoding, .. } = self;
+        Fields { values, reading, content: Cow::Borrowed(bytes), decoding, is_plain: false }
     }
-}
-
-/// Whether a body that is declared as a form really is one. `curl -d` sends JSON with that content
-/// type.
-pub(crate) fn is_form(body: &[u8], fields_as_form: &[Field]) -> bool {
-    !body.trim_ascii_start().starts_with(b"{") || has_any(fields_as_form)
 }
 
 /// Whether invalid JSON could still have fields. Some senders declare plain text as JSON, as the

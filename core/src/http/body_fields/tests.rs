@@ -6,8 +6,12 @@ use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 use super::field::{INVALID, TWICE};
 use super::*;
 
+fn body<'a>(content_type: &'a [u8], bytes: &'a [u8]) -> Body<'a> {
+    Body { content_type, codings: b"", bytes, decoding: Decoding::default() }
+}
+
 fn text(content_type: &[u8], bytes: &[u8], path: &[String]) -> Result<Option<String>, FieldError> {
-    Body { content_type, codings: b"", bytes }.read(&[path]).text()
+    body(content_type, bytes).read(&[path]).text()
 }
 
 fn json(body: &str, path: &str) -> Result<Option<String>, FieldError> {
@@ -37,9 +41,7 @@ fn a_field_path_matches_dotted_json_names_but_prefers_nested_members() {
 #[test]
 fn plain_text_with_a_json_content_type_has_no_fields() {
     let path = ["id".to_owned()];
-    let reading = |bytes| {
-        Body { content_type: b"application/json", codings: b"", bytes }.read(&[&path]).reading
-    };
+    let reading = |bytes| body(b"application/json", bytes).read(&[&path]).reading;
     assert_eq!(reading(b"Instance i-07 is running"), Reading::OtherFormat);
     assert_eq!(reading(b"x {\"id\": 1}"), Reading::Unreadable(FieldError::Malformed));
 }
@@ -103,7 +105,7 @@ fn reads_a_field_from_a_url_encoded_form_body() {
 
 /// Reads the field `a.id` from a body.
 fn id(content_type: &str, codings: &str, bytes: &[u8]) -> Result<Option<String>, FieldError> {
-    let body = Body { content_type: content_type.as_bytes(), codings: codings.as_bytes(), bytes };
+    let body = Body { codings: codings.as_bytes(), ..body(content_type.as_bytes(), bytes) };
     body.read(&[&["a".to_owned(), "id".to_owned()]]).text()
 }
 
@@ -116,8 +118,62 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 const JSON: &str = "application/json";
 const DOCUMENT: &str = r#"{"é": 1, "a": {"id": "ké"}}"#;
 
+/// Like [`id`], with another `decoding` than the default.
+fn id_by(decoding: Decoding, kind: &str, bytes: &[u8]) -> Result<Option<String>, FieldError> {
+    let body = Body { decoding, ..body(kind.as_bytes(), bytes) };
+    body.read(&[&["a".to_owned(), "id".to_owned()]]).text()
+}
+
 #[test]
-fn reads_every_encoding_of_text_with_and_without_a_byte_order_mark() {
+fn a_body_has_its_declared_charset_or_else_the_rules_or_else_utf8() {
+    let found = Ok(Some("ké".to_owned()));
+    let latin = Decoding::Declared("windows-1252".parse().unwrap());
+    for (kind, in_latin, in_utf8) in [
+        (JSON, &b"{\"a\": {\"id\": \"k\xe9\"}}"[..], DOCUMENT.as_bytes()),
+        (FORM, b"a.id=k%E9", b"a.id=k%C3%A9"),
+        (FORM, b"a.id=k\xe9", "a.id=ké".as_bytes()),
+    ] {
+        assert_eq!(id(kind, "", in_utf8), found);
+        assert_eq!(id(kind, "", in_latin), Err(FieldError::NotText));
+        assert_eq!(id(&format!("{kind}; charset=ISO-8859-1"), "", in_latin), found);
+        assert_eq!(id(&format!("{kind}; charset=nonsense"), "", in_utf8), found);
+        assert_eq!(id_by(latin, kind, in_latin), found);
+        assert_eq!(id_by(latin, &format!("{kind}; charset=utf-8"), in_utf8), found);
+    }
+
+    let marked = format!("\u{feff}{DOCUMENT}");
+    let utf16: Vec<_> = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    assert_eq!(id(JSON, "", &utf16), found);
+    assert_eq!(id(FORM, "", "\u{feff}a.id=ké".as_bytes()), found);
+    assert_eq!(id_by(latin, JSON, marked.as_bytes()), found);
+}
+
+#[test]
+fn an_invalid_byte_changes_no_other_field() {
+    let part = |name: &str, value: &[u8]| {
+        let head = format!("--x\r\ncontent-disposition: form-data; name={name}\r\n\r\n");
+        [head.as_bytes(), value, b"\r\n"].concat()
+    };
+    let parts = [part("b", b"caf\xc3"), part("a.id", "ké".as_bytes()), b"--x--".to_vec()];
+    for (kind, bytes) in [
+        (JSON, &b"{\"b\": \"caf\xc3\", \"a\": {\"id\": \"k\xc3\xa9\"}}"[..]),
+        (FORM, b"b=caf\xc3&a.id=k\xc3\xa9"),
+        (FORM, b"b=caf%C3&a.id=k%C3%A9"),
+        ("multipart/form-data; boundary=x", &parts.concat()),
+    ] {
+        assert_eq!(id(kind, "", bytes), Ok(Some("ké".to_owned())), "{bytes:?}");
+    }
+}
+
+#[test]
+fn json_with_a_forms_content_type_is_never_read_as_a_form() {
+    let body = br#"{"link": "/?b=1&a.id=desc&c", "a": {"id": "k"}}"#;
+    assert_eq!(id(FORM, "", body), Ok(Some("k".to_owned())));
+    assert_eq!(id_by(Decoding::Guessed, FORM, body), Ok(Some("desc".to_owned())));
+}
+
+#[test]
+fn old_keys_are_read_in_every_encoding_with_and_without_a_byte_order_mark() {
     for (content_type, document) in [(JSON, DOCUMENT), ("", DOCUMENT), (FORM, "a.id=k%C3%A9")] {
         let mut bodies = vec![document.chars().map(|it| it as u8).collect::<Vec<_>>()];
         for text in [document.to_owned(), format!("\u{feff}{document}")] {
@@ -128,7 +184,8 @@ fn reads_every_encoding_of_text_with_and_without_a_byte_order_mark() {
             bodies.push(text.into_bytes());
         }
         for body in bodies {
-            assert_eq!(id(content_type, "", &body), Ok(Some("ké".to_owned())), "{body:?}");
+            let found = id_by(Decoding::Guessed, content_type, &body);
+            assert_eq!(found, Ok(Some("ké".to_owned())), "{body:?}");
         }
     }
 }
@@ -164,7 +221,7 @@ fn a_body_that_cannot_be_decompressed_is_an_error() {
 
 #[test]
 fn a_dotted_path_finds_bracketed_form_fields_and_json_inside_a_form_field() {
-    for body in ["a[id]=k%E9", "a%5Bid%5D=k%C3%A9", "b=1&a=%7B%22id%22:%22ké%22%7D"] {
+    for body in ["a[id]=ké", "a%5Bid%5D=k%C3%A9", "b=1&a=%7B%22id%22:%22ké%22%7D"] {
         assert_eq!(id(FORM, "", body.as_bytes()), Ok(Some("ké".to_owned())), "{body}");
     }
     assert_eq!(id(FORM, "", b"a=1"), Ok(None));
@@ -228,9 +285,7 @@ fn lenient_json_is_rejected_if_escaping_makes_it_too_large() {
 #[test]
 fn newline_delimited_json_counts_as_an_unsupported_format() {
     let reading = |content_type: &str, text: &str| {
-        let body =
-            Body { content_type: content_type.as_bytes(), codings: b"", bytes: text.as_bytes() };
-        body.read(&[&["id".to_owned()]]).reading
+        body(content_type.as_bytes(), text.as_bytes()).read(&[&["id".to_owned()]]).reading
     };
     let lines = "{\"id\": 1}\n{\"id\": 2}\n";
     for content_type in ["application/x-ndjson", "application/jsonl", "application/stream+json"] {

@@ -10,7 +10,7 @@
 use super::location::{self, ANY_HOST, is_location, is_path};
 use super::{Statuses, UpstreamResponse, Word};
 use crate::bounds::OUTCOMES_BYTES_MAX;
-use crate::http::body_fields::Body;
+use crate::http::body_fields::{Body, Decoding};
 use crate::http::condition::{Condition, Fit, accept};
 use crate::http::part::Part;
 use crate::record::FinalKind;
@@ -162,7 +162,9 @@ impl Statuses {
         let fields = match body {
             Some(bytes) if !paths.is_empty() => {
                 let codings = values(headers, "content-encoding").join(&b',');
-                Body { content_type: b"", codings: &codings, bytes }.read_json(&paths)
+                let content_type = values(headers, "content-type").pop().unwrap_or_default();
+                let decoding = Decoding::Declared(self.charset);
+                Body { content_type, codings: &codings, bytes, decoding }.read_json(&paths)
             }
             Some(_) | None => None,
         };

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::Word;
 use crate::bounds::CONDITIONS_MAX;
+use crate::http::body_fields::Charset;
 use crate::http::condition::{self, Choice, Condition, Mistake};
 
 /// The statuses and conditions for each classification, such as `declined`.
@@ -33,6 +34,8 @@ pub struct Statuses {
     /// The rule's `outcomes` as JSON, for servers, which do not know the rules. Empty unless the
     /// rule [redefines success](Self::redefines_success).
     pub json: String,
+    /// The encoding of a body that declares none.
+    pub charset: Charset,
 }
 
 impl Statuses {

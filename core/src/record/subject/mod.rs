@@ -44,6 +44,9 @@ pub struct Subject {
     /// Whether the fingerprint covers a credential, so that a retry with a renewed one counts as
     /// another request. False in old records.
     pub compares_credential: bool,
+    /// In a report: whether Envoy has sent the attempt to the service more than once, as it does if
+    /// a route undoes the filter's headers.
+    pub is_resent: bool,
 
     // Labels.
     /// The user's own name for the operation, such as an order number. Empty if it has none.

@@ -1,6 +1,6 @@
 //! Finds a request's label: the name by which operators search for it, such as an order number.
 
-use super::{Request, Spelling};
+use super::{Request, Spelling, escaped_byte};
 use crate::config::Part;
 
 /// The longest label (a searchable name such as an order number), in bytes.
@@ -45,8 +45,14 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
 pub(super) fn one_line(value: &[u8]) -> String {
     let value = value.trim_ascii();
     // Cut twice: roughly, to bound the work, and below at a character's boundary.
-    let text = String::from_utf8_lossy(value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value));
-    let mut text = text.replace(char::is_control, " ");
+    let value = value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value);
+
+    // Escape invalid bytes, so that `M%FCller` and `M%F6ller` in a query stay two labels.
+    let mut text = String::with_capacity(value.len());
+    for chunk in value.utf8_chunks() {
+        text += &chunk.valid().replace(char::is_control, " ");
+        text.extend(chunk.invalid().iter().copied().map(escaped_byte));
+    }
     text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX));
     text.trim().to_owned()
 }

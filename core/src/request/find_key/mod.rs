@@ -21,10 +21,10 @@ use std::borrow::Cow;
 
 use sha2::{Digest as _, Sha256};
 
-use crate::config::{KeyRule, Match, Part};
-use crate::http::body_fields::{Field, Fields, Reading};
+use crate::config::{KeyRule, Match, Part, Rule};
+use crate::http::body_fields::{Decoding, Field, Fields, Reading};
 use crate::key::identity::framed_digest;
-use crate::key::{KEY_LENGTH_MAX_BYTES, Key, KeyError, checked, parse, printable};
+use crate::key::{FieldError, KEY_LENGTH_MAX_BYTES, Key, KeyError, checked, parse, printable};
 
 /// The value of one part of a request, or why it is invalid.
 type PartValue<'a> = Result<Cow<'a, [u8]>, KeyError>;
@@ -38,6 +38,8 @@ pub struct Request<'a, T> {
     pub body: &'a [u8],
     /// The rule's path patterns, which define the named path parameters.
     pub matches: &'a Match,
+    /// How the body becomes text.
+    pub decoding: Decoding,
 }
 
 /// A request's key.
@@ -78,6 +80,14 @@ impl Found {
             Some(within) => Some(framed_digest([scope.unwrap_or_default().as_bytes(), within])),
             None => scope.map(|scope| Sha256::digest(scope).into()),
         }
+    }
+}
+
+impl<'a, T> Request<'a, T> {
+    /// A request as `rule` reads it.
+    #[must_use]
+    pub const fn new(rule: &'a Rule, headers: &'a [(T, T)], body: &'a [u8]) -> Self {
+        Self { headers, body, matches: &rule.matches, decoding: Decoding::Declared(rule.charset) }
     }
 }
 
@@ -201,7 +211,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         self.with_body(|body| {
             let fields = body.read(paths);
             let found = find(&fields);
-            if fields.is_plain {
+            // The old parser replaces invalid bytes, and so would give two keys one name.
+            if fields.is_plain || found == Err(FieldError::NotText.into()) {
                 return found;
             }
             match find(&body.read_plain(paths)) {

@@ -26,7 +26,7 @@ fn whole_rule(mut rule: Value) -> Option<crate::config::Rule> {
 }
 
 fn find(key: &Value, headers: &[(&str, &str)], body: &str) -> Result<Option<Found>, KeyError> {
-    Request { headers, body: body.as_bytes(), matches: Match::NONE }
+    Request { headers, body: body.as_bytes(), matches: Match::NONE, decoding: Decoding::default() }
         .key(&rule(json!({ "key": key })))
 }
 
@@ -34,7 +34,13 @@ fn find(key: &Value, headers: &[(&str, &str)], body: &str) -> Result<Option<Foun
 fn an_order_label_is_read_from_a_header_or_body_field_and_is_empty_if_unreadable() {
     let label = |name: &str, headers: &[(&str, &str)], body: &str| {
         let parts = whole_rule(json!({ "label": name })).unwrap().label;
-        Request { headers, body: body.as_bytes(), matches: Match::NONE }.label(&parts)
+        Request {
+            headers,
+            body: body.as_bytes(),
+            matches: Match::NONE,
+            decoding: Decoding::default(),
+        }
+        .label(&parts)
     };
     let (header, form) =
         ([("ref", " h ")], [("content-type", "application/x-www-form-urlencoded")]);
@@ -113,12 +119,17 @@ fn a_key_that_includes_the_body_differs_for_batches_with_the_same_first_id() {
 #[test]
 fn only_cloud_events_that_version_0_2_0_could_read_are_also_looked_up_by_their_id_alone() {
     let old = |rule: &KeyRule, headers: &[(&str, &str)], body: &str| {
-        Request { headers, body: body.as_bytes(), matches: Match::NONE }
-            .key(rule)
-            .unwrap()
-            .unwrap()
-            .former_names()
-            .pop()
+        Request {
+            headers,
+            body: body.as_bytes(),
+            matches: Match::NONE,
+            decoding: Decoding::default(),
+        }
+        .key(rule)
+        .unwrap()
+        .unwrap()
+        .former_names()
+        .pop()
     };
     let (events, binary) =
         (rule(json!({ "source": "cloud-events" })), [("ce-source", "/a"), ("ce-id", "1")]);
@@ -134,7 +145,13 @@ fn only_cloud_events_that_version_0_2_0_could_read_are_also_looked_up_by_their_i
 fn operators_see_the_event_id_even_if_the_body_is_truncated() {
     let rule = rule(json!({ "key": { "parts": ["x-id"], "fallback": [["body:a", "body:id"]] } }));
     let shown = |headers: &[(&str, &str)], body: &str| {
-        Request { headers, body: body.as_bytes(), matches: Match::NONE }.shown_id(&rule)
+        Request {
+            headers,
+            body: body.as_bytes(),
+            matches: Match::NONE,
+            decoding: Decoding::default(),
+        }
+        .shown_id(&rule)
     };
     assert_eq!(shown(&[], r#"{"id": "evt_1", "data": "aaa"#).as_deref(), Some("evt_1"));
     assert_eq!(shown(&[("x-id", "é")], "").as_deref(), Some("%C3%A9"));
@@ -165,8 +182,13 @@ fn a_query_parameter_can_be_part_of_a_composite_key_or_an_order_label() {
     assert_ne!(of("/?shop=a"), of("/?shop=b"));
     let label = whole_rule(json!({ "label": "query:order" })).unwrap().label;
     assert_eq!(
-        Request { headers: &[(":path", "/?order=A%201")], body: b"", matches: Match::NONE }
-            .label(&label),
+        Request {
+            headers: &[(":path", "/?order=A%201")],
+            body: b"",
+            matches: Match::NONE,
+            decoding: Decoding::default()
+        }
+        .label(&label),
         "A 1"
     );
     let own = rule(json!({ "source": "slack", "key": { "query": "id" } }));
@@ -204,10 +226,11 @@ fn a_body_that_0_3_0_could_not_parse_is_also_looked_up_by_its_fallback_key() {
 
 #[test]
 fn different_ids_in_latin_1_give_different_keys() {
-    let form = [("content-type", "application/x-www-form-urlencoded")];
+    let form = [("content-type", "application/x-www-form-urlencoded; charset=latin1")];
     let of = |body| find(&json!({ "parts": ["body:id"] }), &form, body).unwrap().unwrap();
     assert_ne!(of("id=M%FCller").key, of("id=M%F6ller").key);
-    assert_eq!(of("id=M%FCller").former_names(), [of("id=M%EF%BF%BDller")]);
+    let former_names = of("id=M%FCller").former_names();
+    assert!(!former_names.is_empty() && former_names == of("id=M%F6ller").former_names());
 }
 
 /// Random JSON with so few member names that most random field paths find a value.
@@ -236,7 +259,8 @@ proptest! {
     ) {
         let paths: Vec<_> = paths.iter().map(Vec::as_slice).collect();
         let json = body.to_string();
-        let fields = Body { content_type: b"", codings: b"", bytes: json.as_bytes() }.read(&paths);
+        let decoding = crate::config::Decoding::default();
+        let fields = Body { content_type: b"", codings: b"", bytes: json.as_bytes(), decoding }.read(&paths);
         prop_assert_eq!(fields.reading, Reading::Complete);
         for (path, field) in paths.iter().zip(fields.values) {
             let expected = match body.pointer(&format!("/{}", path.join("/"))) {

@@ -84,7 +84,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     pub(super) fn with_body<R>(&self, then: impl FnOnce(Body<'_>) -> R) -> R {
         let content_type = self.lines("content-type").next().unwrap_or_default();
         let codings = self.lines("content-encoding").collect::<Vec<_>>().join(&b',');
-        then(Body { content_type, codings: &codings, bytes: self.body })
+        then(Body { content_type, codings: &codings, bytes: self.body, decoding: self.decoding })
     }
 
     /// The value of each header line with this `name`.

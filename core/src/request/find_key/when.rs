@@ -21,6 +21,8 @@ pub const SMALL_BYTES: usize = 64 * 1024;
 /// holds more.
 pub const BEGINNING_BYTES: usize = 1024 * 1024;
 
+const NOT_TEXT: Field = Field::Unread(FieldError::NotText);
+
 /// How much of a request has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrived {
@@ -74,6 +76,22 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// Whether the request fits `match.when`. A rule without a condition takes every request.
     #[must_use]
     pub fn selection(&self, arrived: Arrived) -> Selection {
+        let selection = self.selection_as_decoded(arrived);
+        // An old key may have fitted because its body was read differently. Its retry must find it.
+        if matches!(selection, Selection::Other | Selection::Unreadable(_))
+            && self.matches.when.as_ref().is_some_and(|when| when.fields().next().is_some())
+            && !self.is_json_as_form()
+            && let Some(guessed) = self.as_guessed()
+            && guessed.selection_as_decoded(arrived) == Selection::Fits
+        {
+            return Selection::Fits;
+        }
+        selection
+    }
+
+    /// [`Self::selection`], only by the request's own decoding.
+    #[must_use]
+    pub fn selection_as_decoded(&self, arrived: Arrived) -> Selection {
         let Some(when) = &self.matches.when else { return Selection::Fits };
         if !self.fits_head(when) {
             return Selection::Other;
@@ -222,7 +240,7 @@ fn by_beginning(
     let mut values = fields.values;
     let mut lacks_field = false;
     for field in &mut values {
-        if matches!(field, Field::Missing | Field::Unread(_)) {
+        if matches!(field, Field::Missing | Field::Unread(_)) && *field != NOT_TEXT {
             lacks_field = true;
             *field = if is_final { Field::Missing } else { OPEN };
         }
@@ -232,7 +250,7 @@ fn by_beginning(
         Fit::Yes => Selection::Fits,
         Fit::No if is_final && lacks_field => Selection::Undecided,
         Fit::No if is_final || !beginning.may_repeat_fields => Selection::Other,
-        Fit::Unreadable if is_final => Selection::Unreadable(FieldError::Invalid),
+        Fit::Unreadable if is_final => unreadable(&values),
         // The rest of the body may still change the answer, as by repeating a field.
         Fit::No | Fit::Unreadable => Selection::NeedsBody,
     }
@@ -261,8 +279,10 @@ fn read_fields<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fie
         if is_unread || is_repeated {
             let candidates = fields.repeated(body.content_type, path);
             // `true` is the greater key, so this prefers a value that fits.
-            if let Some(value) = candidates.into_iter().max_by_key(|value| accept(choices, value)) {
-                *field = Field::Text(String::from_utf8_lossy(&value).into_owned());
+            let fits = |value: &String| accept(choices, value.as_bytes());
+            if let Some(value) = candidates.into_iter().max_by_key(fits) {
+                *field = Field::Text(value);
+                fields.decoding.check(std::slice::from_mut(field));
             }
         }
     }
@@ -279,9 +299,13 @@ fn by_fields(when: &Condition, paths: &[&[String]], fields: &[Field]) -> Selecti
     match when.fits_body(paths, fields) {
         Fit::Yes => Selection::Fits,
         Fit::No => Selection::Other,
-        Fit::Unreadable if fields.contains(&Field::Unread(FieldError::Twice)) => {
-            Selection::Unreadable(FieldError::Twice)
-        }
-        Fit::Unreadable => Selection::Unreadable(FieldError::Invalid),
+        Fit::Unreadable => unreadable(fields),
     }
+}
+
+/// Names the cause for a condition that cannot be decided by these `fields`.
+fn unreadable(fields: &[Field]) -> Selection {
+    let mut causes = [FieldError::Twice, FieldError::NotText].into_iter();
+    let cause = causes.find(|cause| fields.contains(&Field::Unread(*cause)));
+    Selection::Unreadable(cause.unwrap_or(FieldError::Invalid))
 }

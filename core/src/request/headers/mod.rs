@@ -49,7 +49,7 @@ pub const RETRY_CONTROLS: [&str; 6] = [
 /// No way to send the headers anyway is safe for all services. Go does not repeat an empty body in
 /// chunks, but `FastCGI` gateways answer it with 411 or hang (caddyserver/caddy#6637), and Python's
 /// `http.server` reads the last chunk as the next request. If `Connection` names the header, every
-/// proxy removes it. So a rule has to choose [`UpstreamKey::Operation`].
+/// proxy removes it. So such a request gets [`UpstreamKey::Operation`] by default.
 pub const REPEATED_BY_GO: [&str; 2] = [ours::KEY, "x-idempotency-key"];
 
 /// Makes Envoy's router send a request once. It overrides the policies of routes and clusters.
@@ -63,6 +63,24 @@ pub const NO_PER_TRY_TIMEOUT: (&str, &str) = ("x-envoy-upstream-rq-per-try-timeo
 /// Asks for an uncompressed response, whose replay every client can read. Without this header, any
 /// encoding is allowed.
 pub const NOT_ENCODED: (&str, &str) = ("accept-encoding", "identity");
+
+/// Whether the client's `Accept-Encoding` among `headers` stays in place of [`NOT_ENCODED`]. A
+/// client that keeps its own key may have signed that header too.
+///
+/// If the rule reads responses, the client must offer only what the filter can decompress.
+#[must_use]
+pub fn keeps_encoding(headers: &[(String, String)], rule: &Rule) -> bool {
+    if !keeps_key(&rule.key) || rule.is_for_events() || rule.key.is_session {
+        return false;
+    }
+
+    let lines = headers.iter().filter(|(name, _)| name == NOT_ENCODED.0);
+    let items = lines.flat_map(|(_, value)| value.split(','));
+    let mut codings = items.filter_map(|item| item.split(';').next()).map(str::trim).peekable();
+    codings.peek().is_some()
+        && (!rule.statuses.reads_bodies()
+            || codings.all(|coding| matches!(coding, "gzip" | "deflate" | "identity")))
+}
 
 /// Fields that belong to one connection (RFC 9110 §7.6.1).
 const HOP_BY_HOP: [&str; 9] = [
@@ -98,7 +116,11 @@ pub fn is_lookalike(name: &str, rule: &Rule) -> bool {
     let mut key_parts = rule.key.forms.iter().flatten();
     // `forms` list the parts of composite keys, which can be headers too.
     let is_part = key_parts.any(|part| matches!(part, Part::Header(header) if *header == name));
-    is_client(&name, rule) || is_key(&name, &rule.key) || is_part || is_ours(&name)
+    is_client(&name, rule)
+        || is_key(&name, &rule.key)
+        || is_withheld(&name, rule.key.upstream)
+        || is_part
+        || is_ours(&name)
 }
 
 /// Whether upstreams could read the header `name`, in lower case, as one that names a client.
@@ -177,13 +199,13 @@ pub fn kept_attached(name: &str, key: &KeyRule) -> bool {
 /// Whether the header `name` carries an idempotency key. `Idempotency-Key` counts even if the rule
 /// reads another header, because a webhook's sender can sign it.
 fn is_key(name: &str, key: &KeyRule) -> bool {
-    name == ours::KEY || key.headers.iter().any(|header| header == name) || is_withheld(name, key)
+    name == ours::KEY || key.headers.iter().any(|header| header == name)
 }
 
-/// Whether the rule keeps the header `name` from the upstream, so that no proxy repeats the
-/// request.
-fn is_withheld(name: &str, key: &KeyRule) -> bool {
-    key.upstream == UpstreamKey::Operation && REPEATED_BY_GO.contains(&name)
+/// Whether the header `name` is kept from the upstream, so that no proxy repeats the request.
+#[must_use]
+pub fn is_withheld(name: &str, upstream: UpstreamKey) -> bool {
+    upstream == UpstreamKey::Operation && REPEATED_BY_GO.contains(&name)
 }
 
 /// The headers that give the upstream the `derived` key. `client_key` has the client's own key
@@ -194,10 +216,11 @@ fn is_withheld(name: &str, key: &KeyRule) -> bool {
 #[must_use]
 pub fn with_derived_key(
     rule: &Rule,
+    upstream: UpstreamKey,
     derived: &str,
     client_key: &[(String, String)],
 ) -> Vec<(String, String)> {
-    let standard: &[&str] = match rule.key.upstream {
+    let standard: &[&str] = match upstream {
         UpstreamKey::Derived => &[ours::KEY],
         UpstreamKey::Operation => &[ours::OPERATION],
         // This rule passes on the client's key, but this key's first attempt ran before the rule
@@ -209,29 +232,34 @@ pub fn with_derived_key(
 
     if rule.is_for_events() {
         for (name, id) in client_key {
-            add_key_header(&mut headers, name, id, &rule.key);
+            add_key_header(&mut headers, name, id, upstream);
         }
         return headers;
     }
 
     if let Some(preferred) = rule.key.headers.first() {
-        add_key_header(&mut headers, preferred, derived, &rule.key);
+        add_key_header(&mut headers, preferred, derived, upstream);
     }
     for (name, _) in client_key {
         // Also set the key header of a previous version of the rule: an earlier attempt may have
         // sent the derived key there.
         let had_derived = |old: &KeyRule| !keeps_key(old) && old.headers.contains(name);
         if rule.key.headers.contains(name) || rule.keys().any(had_derived) {
-            add_key_header(&mut headers, name, derived, &rule.key);
+            add_key_header(&mut headers, name, derived, upstream);
         }
     }
     headers
 }
 
 /// Adds the header `name`, unless it is already in `headers` or must not reach the upstream.
-fn add_key_header(headers: &mut Vec<(String, String)>, name: &str, value: &str, key: &KeyRule) {
+fn add_key_header(
+    headers: &mut Vec<(String, String)>,
+    name: &str,
+    value: &str,
+    upstream: UpstreamKey,
+) {
     let is_new = headers.iter().all(|(other, _)| other != name);
-    if is_new && is_end_to_end(name) && !is_withheld(name, key) {
+    if is_new && is_end_to_end(name) && !is_withheld(name, upstream) {
         headers.push((name.to_owned(), value.to_owned()));
     }
 }
@@ -312,6 +340,7 @@ mod tests {
             syntax: crate::key::KeySyntax::Lenient,
             length_max: 255,
             upstream,
+            upstream_without_body: upstream,
         }
     }
 

@@ -47,13 +47,13 @@ impl IgnoredKey {
             let also = own_headers.iter().skip(1).map(String::as_str).chain([sent]);
             needed.also = also.collect::<Vec<_>>().join(" ");
         }
-        if reason == Reason::Method {
+        if reason == Reason::Method && !rule.matches.lists_keyed_method(method.as_bytes()) {
             needed.methods = format!("{} {method}", rule.matches.methods.join(" "));
         }
 
         // A server refuses a whole report if one of its texts is too long.
         let fits_report = needed.methods.len().max(needed.also.len()) <= TEXT_BYTES_MAX;
-        fits_report.then_some(needed)
+        (fits_report && needed != Self::default()).then_some(needed)
     }
 }
 

@@ -330,7 +330,7 @@ fn only_difference<T: AsRef<[u8]>>(
         return None;
     };
 
-    let request = Request { headers, body: &[], matches };
+    let request = Request::new(rule, headers, &[]);
     let fits_condition = when.is_none_or(|when| request.fits_head(when));
     fits_condition.then_some(reason)
 }

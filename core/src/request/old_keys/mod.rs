@@ -8,10 +8,11 @@
 //! |---|---|---|
 //! | `first_format` | The fingerprints of JSON and of large bodies. | The first release |
 //! | `names` | Events under their id alone, and keys as a simpler parser read them. | Up to 0.3.0 |
-//! | `recipes` | The fingerprints of multipart bodies, and of members with a dot in their name. | Up to 0.5.0 |
+//! | `recipes` | Fingerprints without implied headers. Those of multipart bodies, and of members with a dot in their name. | Up to 0.9.0 |
 //! | `spellings` | Keys, orders and labels in a cookie, as the client spelled them. | Up to 0.6.0 |
+//! | `text` | Keys, orders and labels in a body whose encoding was guessed. | Up to 0.9.0 |
 //!
-//! Today's keys need the last two as well: a new key takes the first of `recipes`, and a cookie's
+//! Today's keys need `recipes` and `spellings` as well: a new key takes the first variant, and a cookie's
 //! value is stored plain or escaped, as it was sent.
 //!
 //! The filter's module of the same name adds them to a claim. `wire::old_records` reads the records.
@@ -20,3 +21,4 @@ mod first_format;
 mod names;
 mod recipes;
 mod spellings;
+mod text;

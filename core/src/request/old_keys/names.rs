@@ -3,7 +3,7 @@
 //! 0.2.0 identified a webhook event by its id alone, which a sender's `first_id` names. 0.3.0 could
 //! parse fewer bodies, and then used the rule's `key.fallback`.
 
-use crate::http::body_fields::{Body, FORM, Field, Fields, Reading, is_form, json};
+use crate::http::body_fields::{Body, FORM, Field, Fields, Reading, json};
 use crate::http::syntax::is_media_type;
 use crate::key::KeyError;
 use crate::request::find_key::Found;
@@ -60,7 +60,7 @@ impl<'a> Body<'a> {
                     }
                 }
             }
-            if is_form(self.bytes, &fields.values) {
+            if self.is_form(self.bytes, &fields.values) {
                 return fields;
             }
         }

@@ -1,10 +1,24 @@
 //! The variants of a fingerprint's settings (its *recipe*) under which a key may be stored.
 
-use std::borrow::Cow;
-
 use crate::fingerprint::{BodyMode, DottedNames, Format, Parts, Recipe, format, json};
 
 impl Recipe {
+    /// The forms under which releases up to 0.9.0 have stored `request`. They compared only what the
+    /// rule wrote, and the headers that its profile implied: `profile_headers`.
+    #[must_use]
+    pub fn without_implied(&self, profile_headers: &[&str], request: &Parts<'_>) -> Vec<Self> {
+        let mut variants = self.variants(request);
+        // The rule may have written `normalize` back then, and have left it to the default since.
+        if self.has_default_formats && request.is_multipart() {
+            variants.extend(self.with_default_formats().variants(request).into_iter().take(1));
+        }
+
+        let with_headers =
+            variants.iter().filter_map(|recipe| recipe.with_headers(profile_headers));
+        let with_headers: Vec<_> = with_headers.collect();
+        [with_headers, variants].concat()
+    }
+
     /// The forms that these fingerprint settings have had. A new key uses the first.
     ///
     /// Under `normalize: ["multipart"]`, 0.3.0 compared a multipart batch request by its bytes. So
@@ -13,7 +27,7 @@ impl Recipe {
     /// 0.4.0 did not exclude JSON members with a dot in their name. 0.5.0 excluded them, but stored
     /// the same checksum as 0.4.0.
     #[must_use]
-    pub fn variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
+    pub fn variants(&self, request: &Parts<'_>) -> Vec<Self> {
         let mut variants = self.multipart_variants(request);
         let reads_json = matches!(self.body, BodyMode::Json | BodyMode::JsonValues);
         if !reads_json || !self.body_exclude.iter().any(|path| path.contains('.')) {
@@ -38,15 +52,15 @@ impl Recipe {
         variants
     }
 
-    fn with_dotted_names(&self, dotted_names: DottedNames) -> Cow<'_, Self> {
-        Cow::Owned(Self { dotted_names, ..self.clone() })
+    fn with_dotted_names(&self, dotted_names: DottedNames) -> Self {
+        Self { dotted_names, ..self.clone() }
     }
 
     /// These settings, and under `normalize: ["multipart"]` also those that compare part by part.
     /// The one that a new key should use comes first.
-    fn multipart_variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
+    fn multipart_variants(&self, request: &Parts<'_>) -> Vec<Self> {
         if !self.normalize.contains(&Format::Multipart) || self.body == BodyMode::Ignore {
-            return vec![Cow::Borrowed(self)];
+            return vec![self.clone()];
         }
 
         let mut by_parts = self.clone();
@@ -54,9 +68,9 @@ impl Recipe {
         by_parts.normalize.push(Format::MultipartByParts);
 
         if format::needs_parts(request, &self.body_exclude) {
-            vec![Cow::Owned(by_parts), Cow::Borrowed(self)]
+            vec![by_parts, self.clone()]
         } else {
-            vec![Cow::Borrowed(self), Cow::Owned(by_parts)]
+            vec![self.clone(), by_parts]
         }
     }
 }

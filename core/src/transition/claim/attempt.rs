@@ -38,6 +38,9 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
     let Some(candidate) = claim.candidates.first().cloned() else {
         return Step::unchanged(None, Reply::NotClaimed(Verdict::Mismatch));
     };
+    if claim.only_looks {
+        return Step::unchanged(None, Reply::NotClaimed(Verdict::Spent));
+    }
     // The store has lost data, so this key may only look new.
     if claim.heeds_loss && env.has_loss {
         return Step::unchanged(None, Reply::Suspended);
@@ -171,6 +174,9 @@ fn obstacle_to_next(record: &Record, claim: &Claim, last: LastAttempt, env: &Env
     }
     if record.has_used_all_attempts() && env.is_enabled(Safeguard::AttemptsLimited) {
         return Some(Reply::NotClaimed(Verdict::Exhausted { last_status: last.status }));
+    }
+    if claim.only_looks {
+        return Some(Reply::NotClaimed(Verdict::Spent));
     }
     // Do not run after the store has lost data, which may include an attempt that succeeded.
     if claim.heeds_loss && env.has_loss {

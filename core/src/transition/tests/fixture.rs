@@ -106,6 +106,8 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: Vec::new(),
         omits_deliveries: false,
         previous: Vec::new(),

@@ -63,6 +63,8 @@ impl ObservedRun {
             waited: false,
             age_us: 0,
             heeds_loss: false,
+            has_default_loss: false,
+            only_looks: false,
             deliveries: Vec::new(),
             omits_deliveries: false,
         };

@@ -102,6 +102,8 @@ impl Config {
             waited: false,
             age_us: 0,
             heeds_loss: false,
+            has_default_loss: false,
+            only_looks: false,
             deliveries: self.has_requests().then_some([plan.request; 32]).into_iter().collect(),
             omits_deliveries: false,
             previous: Vec::new(),

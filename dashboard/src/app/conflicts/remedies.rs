@@ -10,7 +10,7 @@ const CONFLICT: [(&str, &str); 3] = [
     (
         "The client's timeout is too short",
         "Its retry arrives while the first request is still running. Raise the timeout, make the \
-         client obey Retry-After, or let the rule wait for the first response: on_conflict.wait.",
+         client obey Retry-After, or let the rule wait longer for the first response: on_conflict.wait.",
     ),
     (
         "Two workers process the same job",

@@ -9,7 +9,7 @@ use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::Manager;
 
-/// A filter chain's map from a header to the name of the proxy that overwrites it.
+/// A filter chain's or a listener's map from a header to the name of the proxy that overwrites it.
 pub(crate) const SET_BY: &str = "metadata.filter_metadata.latchkey.headers_set_by";
 
 /// The field that names a proxy for `header`.

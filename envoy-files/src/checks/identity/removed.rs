@@ -5,7 +5,7 @@
 //! gets a stored response. If Envoy removes such a header, all callers look alike.
 
 use latchkey_core::config::{ClientName, Part, Rule};
-use latchkey_core::http::part::names_caller;
+use latchkey_core::fingerprint::names_caller;
 
 use super::incoming::{is_removed_early, is_written_by_filter};
 use super::opaque::may_select;
@@ -60,6 +60,9 @@ pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findin
 
     let has_secret_key = rule.one_at_a_time().map_or(rule.key.is_credential, Part::is_credential);
     if matches!(rule.client.name, ClientName::Fixed(_)) && !has_secret_key {
+        // A rule that names no credential may be for a single partner.
+        let is_default = rule.has_implied_headers() && !listed_headers(rule).contains(header);
+        let lint = if is_default { Lint::ClientsAreOne } else { Lint::ClientsCollide };
         let what = format!(
             "the rule `{}` tells callers apart by the header `{header}`, but `{remover}` removes \
              that header first",
@@ -70,21 +73,27 @@ pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findin
         } else {
             format!("`client`, with the name that your authentication gives the caller. Or {LATER}")
         };
-        found.add(Lint::ClientsCollide, case.place(case.guard.filter().node.path()), what, instead);
+        found.add(lint, case.place(case.guard.filter().node.path()), what, instead);
     }
     true
 }
 
-/// The headers by which the rule tells callers apart.
-fn compared_headers<'a>(case: &Case<'a>, rule: &'a Rule) -> Vec<&'a str> {
+/// The entries of `fingerprint.headers`, with `cookie` for each cookie.
+fn listed_headers(rule: &Rule) -> Vec<&str> {
     // Only the first fingerprint has the rule's current settings.
     let listed = rule.fingerprints.iter().take(1).flat_map(|recipe| &recipe.headers);
-    let mut compared: Vec<&str> =
-        listed.map(|name| if name.starts_with("cookie:") { "cookie" } else { name }).collect();
+    listed.map(|name| if name.starts_with("cookie:") { "cookie" } else { name }).collect()
+}
 
-    // A rule with `one_at_a_time` compares all credentials. Their removal is harmless if the
+/// The headers by which the rule tells callers apart.
+fn compared_headers<'a>(case: &Case<'a>, rule: &'a Rule) -> Vec<&'a str> {
+    let mut compared = listed_headers(rule);
+
+    // A session or a fixed client compares all credentials. Their removal is harmless if the
     // fingerprint has a header in which an authentication filter names the caller.
-    if !rule.key.is_session
+    let is_fixed = matches!(rule.client.name, ClientName::Fixed(_));
+    let implies_credentials = is_fixed && rule.has_implied_headers() && !rule.names_credential();
+    if !(rule.key.is_session || implies_credentials)
         || compared.iter().any(|name| is_written_by_filter(case.guard.before(), name))
     {
         return compared;
@@ -97,6 +106,8 @@ fn compared_headers<'a>(case: &Case<'a>, rule: &'a Rule) -> Vec<&'a str> {
         let mutations = config.items("mutations.request_mutations");
         let removed = mutations.iter().filter_map(|mutation| mutation.text("remove"));
         compared.extend(removed.filter(|name| names_caller(name.to_ascii_lowercase().as_bytes())));
+        let key_sources = config.items_if_list("key_sources");
+        compared.extend(key_sources.iter().filter_map(|source| source.text("header")));
     }
     for (_, provider) in providers(case, rule, &case.routes(rule)) {
         let sources = provider.items("from_headers");

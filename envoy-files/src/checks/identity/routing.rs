@@ -5,12 +5,13 @@
 //! body. The second brand's request never runs, and gets the first brand's response.
 
 use latchkey_core::config::Rule;
+use latchkey_core::fingerprint::is_compared_by_default;
 use serde_json::Value;
 
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::{Input, Route};
-use crate::write::client_headers;
+use crate::rules::client_headers;
 
 /// Each fingerprint has these headers, and the pseudo-headers such as `:path`.
 const ALWAYS_COMPARED: [&str; 2] = ["host", "content-type"];
@@ -155,19 +156,11 @@ fn is_compared(rule: &Rule, header: &str) -> bool {
     // Only the first fingerprint has the rule's current settings.
     let mut listed = rule.fingerprints.iter().take(1).flat_map(|recipe| &recipe.headers);
     let is_cookie = header.starts_with("cookie:");
-    let has_defaults = !rule.is_for_events() && !rule.key.is_session;
 
     header.starts_with(':')
         || ALWAYS_COMPARED.contains(&header)
         || header.ends_with("idempotency-key")
         || client_headers(rule).any(|name| name == header)
         || listed.any(|name| name == header || (is_cookie && name == "cookie"))
-        || (has_defaults && !is_cookie && is_compared_by_default(header))
-}
-
-/// Whether the header is a precondition, or chooses an account.
-fn is_compared_by_default(name: &str) -> bool {
-    let stem = name.strip_suffix("-id").unwrap_or(name);
-    let accounts = ["account", "tenant", "organization", "on-behalf-of"];
-    name.starts_with("if-") || name == "sudo" || accounts.iter().any(|end| stem.ends_with(end))
+        || (rule.has_implied_headers() && !is_cookie && is_compared_by_default(header))
 }

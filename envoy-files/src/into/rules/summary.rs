@@ -41,6 +41,9 @@ pub(in crate::into) fn explain(
         } else {
             let methods = rule.matches.methods.join(" and ");
             plan.explain(format!("The rule `{name}` guards {methods} to {}.", paths_of(rule)));
+            if rule.matches.has_keyed_methods {
+                plan.explain(format!("`{name}` guards a PUT or DELETE there if that has a key."));
+            }
         }
         if old_index.is_none_or(|old_index| demands(&old_rules[old_index]) != demands(rule)) {
             plan.explain(demands(rule));

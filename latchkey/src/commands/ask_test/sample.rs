@@ -238,7 +238,7 @@ impl Sample {
     fn key_headers(&self, operation: &Operation) -> Vec<(String, String)> {
         match self.rule.key.upstream {
             UpstreamKey::Derived | UpstreamKey::Operation => {
-                with_derived_key(&self.rule, &operation.key, &[])
+                with_derived_key(&self.rule, self.rule.key.upstream, &operation.key, &[])
             }
             UpstreamKey::Client => {
                 let mut headers = Vec::new();

@@ -108,8 +108,8 @@ pub struct EnvoyConfigArguments {
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// The trusted component that overwrites the client ID header. With --into: your proxy in front of
-    /// Envoy. With --for: a policy or filter that --envoy cannot see
+    /// The proxy in front of Envoy that overwrites the client ID header.
+    /// Envoy then lets that header in
     #[arg(long, value_name = "NAME", requires = "setup", value_parser = NonEmptyStringValueParser::new())]
     client_header_set_by: Option<String>,
 

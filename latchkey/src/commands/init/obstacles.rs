@@ -24,8 +24,8 @@ use crate::config::{
 use crate::output::print_aside;
 use crate::store::stamp_file;
 
-/// Fails if a switch to the target would leave keys behind. Returns whether the target has keys or
-/// tokens.
+/// Fails if a switch to the target would leave keys behind, or if a restart would empty it. Returns
+/// whether the target has keys or tokens.
 pub(super) async fn examine(
     target: &Target,
     settings: &Settings,
@@ -43,7 +43,7 @@ pub(super) async fn examine(
         settings.prepared.clone().map(|prepared| prepared.with_data_dir(data_dir_or_default));
     let expected = stamp_file::expected(prepared.as_ref()).map_err(|why| refusal(&why))?;
 
-    let Contents { found, is_in_use } =
+    let Contents { found, is_in_use, is_memory_only } =
         contents_of(&target.url).await.map_err(|error| target.failure(&error))?;
     let verdict = judge(&found, expected.as_ref());
     if let Verdict::Moved(address) = &verdict {
@@ -52,6 +52,14 @@ pub(super) async fn examine(
 
     let is_prepared_store =
         prepared.is_some() && found.stamp.is_some() && verdict != Verdict::Another;
+    if is_memory_only && !is_prepared_store {
+        return Err(refusal(
+            "This Redis has no append-only file and no replica. Its restart would lose keys, and \
+             stop payments. Run `CONFIG SET appendonly yes appendfsync always` in Redis, and only \
+             then put both into its configuration file",
+        ));
+    }
+
     let switch = Switch { target, settings, found: &found, is_in_use, is_prepared_store, expected };
     for old in former_stores(settings, data_dir, variables)? {
         switch.ensure_no_decisions_since(&old).await?;

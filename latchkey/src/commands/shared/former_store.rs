@@ -6,6 +6,7 @@
 
 use latchkey_core::data_loss::{Expected, Found, Verdict, judge};
 use latchkey_state::open::connect;
+use latchkey_state::stores::StoreRisk;
 use latchkey_state::transfer::{find, has_any, is_served, lists_any};
 use latchkey_state::{Collection, StoreError, StoreUrl};
 
@@ -36,6 +37,8 @@ pub(crate) struct Contents {
     pub(crate) found: Found,
     /// Whether it has keys or tokens.
     pub(crate) is_in_use: bool,
+    /// Whether its restart would lose keys.
+    pub(crate) is_memory_only: bool,
 }
 
 /// A store that does not exist counts as empty.
@@ -47,7 +50,8 @@ pub(crate) async fn contents_of(url: &StoreUrl) -> Result<Contents, StoreError> 
 
     let found = find(&*store).await?;
     let used = [Collection::Tokens, Collection::Namespaces, Collection::Records];
-    Ok(Contents { found, is_in_use: lists_any(&*store, &used).await? })
+    let is_memory_only = store.risks().contains(&StoreRisk::MemoryOnly);
+    Ok(Contents { found, is_in_use: lists_any(&*store, &used).await?, is_memory_only })
 }
 
 /// The end of a sentence, with the command that moves `old` to `new` on a line of its own.

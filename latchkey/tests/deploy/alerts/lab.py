@@ -167,6 +167,7 @@ class Lab(contextlib.ExitStack):
         kept = ["latchkey"] * has_filter + ["envoy.filters.http.router"]
         manager = config["static_resources"]["listeners"][0]["filter_chains"][0]["filters"][0]["typed_config"]
         manager["http_filters"] = [it for it in manager["http_filters"] if it["name"] in kept]
+        manager.pop("early_header_mutation_extensions", None)
         return config
 
     def start_gateway(self, config=None, clients=None, **env):

@@ -88,6 +88,19 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
+        // An invalid request has found no record. A server that does not know `only_looks` grants
+        // its claim, which is then withdrawn.
+        if matches!(reply, Reply::Claimed(_) | Reply::NotClaimed(Verdict::Spent))
+            && let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } =
+                &execution.stage
+            && let Some(refusal) = &request.refusal
+        {
+            execution.answer_client(HttpResponse::problem(refusal, &rule.responses), out);
+            execution.claim_may_have_landed |= matches!(reply, Reply::Claimed(_));
+            execution.abandon();
+            return self.remove_waiter(id, now_us);
+        }
+
         match reply {
             Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
                 self.on_claim_granted(id, claimed, sent_us, now_us, out);

@@ -20,6 +20,7 @@ use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::classify::{Meaning, Origin, Route, UpstreamResponse, origin};
 use latchkey_core::http::hint::Hint;
 use latchkey_core::http::retry_after::RetryAfter;
+use latchkey_core::observe::is_resent;
 use latchkey_core::operation::{FailKind, Ticket};
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
@@ -312,6 +313,7 @@ impl Execution {
         };
         let earlier = self.earlier_attempts;
         self.response.has_sign_of_work |= response.has_sign_of_work();
+        self.response.is_resent |= is_resent(&response);
 
         match meaning {
             Meaning::Final(kind) => {

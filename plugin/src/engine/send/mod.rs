@@ -126,7 +126,9 @@ impl Execution {
             set_key_headers(&mut request, &mut our_headers, ticket, rule);
         }
         // Ask for an uncompressed response, which can be replayed to any client.
-        our_headers.push(owned_header(NOT_ENCODED));
+        if !request.keeps_encoding {
+            our_headers.push(owned_header(NOT_ENCODED));
+        }
         // Disable Envoy's retries, both for a forwarded request and for the filter's own HTTP call.
         our_headers.push(owned_header(SENT_ONCE));
 
@@ -190,7 +192,7 @@ fn set_key_headers(
 
     let derived_key = &ticket.candidate.derived_key;
     if sends_derived_key {
-        our_headers.extend(with_derived_key(rule, derived_key, client_key));
+        our_headers.extend(with_derived_key(rule, request.upstream_key, derived_key, client_key));
     } else {
         // The upstream gets the client's key, and the derived key in a header of its own.
         our_headers.push((ours::OPERATION.to_owned(), derived_key.clone()));

@@ -74,6 +74,7 @@ pub(super) fn config(change: impl FnOnce(&mut Value)) -> Config {
             "name": "payments",
             "match": {"path_prefix": "/payments"},
             "client": {"fixed": "acme"},
+            "on_conflict": {"reject": {}},
             "execute": {"direct": true, "timeout_ms": 60_000},
             "store": {"response_body_max_bytes": 1000},
             "lease_ms": LEASE / MS,

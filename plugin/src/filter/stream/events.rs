@@ -31,7 +31,7 @@ impl Stream {
     /// Prepares the report about a webhook event while its request headers are available.
     pub(super) fn prepare_event_report(&mut self, shared: &Shared, index: usize, rule: &Rule) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
-        let lookup = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
+        let lookup = find_key::Request::new(rule, &headers.0, &[]);
         let id = lookup.shown_id(&rule.key);
 
         let attributes = HostAttributes(self.host.as_ref());
@@ -52,7 +52,7 @@ impl Stream {
         let headers = self.host.map(Map::RequestHeaders);
         let size = size.min(rule.request_body_max_bytes as usize);
         let body = self.read_request_body(size).unwrap_or_default();
-        let lookup = find_key::Request { headers: &headers, body: &body, matches: &rule.matches };
+        let lookup = find_key::Request::new(rule, &headers, &body);
         if let Some(id) = lookup.shown_id(&rule.key) {
             self.set_event_id(&id);
         }

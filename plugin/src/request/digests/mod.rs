@@ -9,13 +9,14 @@ mod detour;
 mod old_keys;
 mod recipes;
 
-use latchkey_core::config::{Part, Rule, plain_host};
+use latchkey_core::config::{Owner, Part, Rule, plain_host};
 use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 use latchkey_core::request::{cookies, find_key};
 use latchkey_core::wire::CLAIM_CANDIDATES_MAX;
 
+pub(super) use self::recipes::Configured;
 use self::recipes::Recipes;
 
 /// The largest request whose fingerprint is recomputed if the key's record has another spelling of
@@ -65,7 +66,7 @@ impl Digest {
 impl Digests {
     /// Hashes `request`. `names` has the fingerprint settings for each name under which the key may
     /// be stored: the current name first, and then those from before the rule changed.
-    pub(super) fn new(request: &Parts<'_>, names: &[Vec<&Recipe>], rule: &Rule) -> Self {
+    pub(super) fn new(request: &Parts<'_>, names: &[Vec<Configured<'_>>], rule: &Rule) -> Self {
         let Recipes { distinct: recipes, mut by_name } = Recipes::new(request, names, rule);
 
         let mut frames = Recipe::frame_all(&recipes, request);
@@ -87,20 +88,17 @@ impl Digests {
     /// Hashes a `request` under `one_at_a_time`, which locks a customer's login session in place of
     /// a key. `part` says where the request has that session, such as a cookie.
     pub(super) fn of_session(request: &Parts<'_>, part: &Part, rule: &Rule) -> Self {
-        let lookup = find_key::Request {
-            headers: request.headers,
-            body: request.body,
-            matches: &rule.matches,
-        };
+        let lookup = find_key::Request::new(rule, request.headers, request.body);
 
         // The fingerprint also covers the headers that identify the caller.
         let identifying = lookup.identifying_headers(part);
         let stricter: Vec<_> =
             rule.fingerprints.iter().map(|recipe| recipe.with_headers(&identifying)).collect();
+        let owner = Owner { client: &rule.client, key: &rule.key, is_shared: false };
         let recipes = stricter
             .iter()
             .zip(&rule.fingerprints)
-            .map(|(stricter, configured)| stricter.as_ref().unwrap_or(configured));
+            .map(|(stricter, configured)| (stricter.as_ref().unwrap_or(configured), owner));
 
         Self { cookies: lookup.cookies(), ..Self::new(request, &[recipes.collect()], rule) }
     }
@@ -132,14 +130,20 @@ impl Digests {
         };
         let Some(current_indexes) = self.by_name.first() else { return Vec::new() };
 
+        let derived_keys: Vec<_> =
+            secrets.iter().map(|secret| secret.derived_key(&key_identity)).collect();
+
         let mut candidates = Vec::new();
         for digest in current_indexes.iter().filter_map(|index| self.digests.get(*index)) {
-            for secret in secrets {
+            for (secret, derived_key) in secrets.iter().zip(&derived_keys) {
                 if candidates.len() == CLAIM_CANDIDATES_MAX {
                     return candidates;
                 }
-                let candidate = secret.candidate(&key_identity, &digest.value);
-                candidates.push(Candidate { recipe: digest.recipe, ..candidate });
+                candidates.push(Candidate {
+                    fingerprint: secret.fingerprint_of(&digest.value),
+                    derived_key: derived_key.clone(),
+                    recipe: digest.recipe,
+                });
             }
         }
         candidates

@@ -1,8 +1,6 @@
 //! Hashes a request as earlier releases did, so that the keys which they have stored still match
 //! their retries. The module `request::old_keys` of `latchkey_core` has the formats.
 
-use std::borrow::Cow;
-
 use latchkey_core::config::{Execute, Rule, normalized_path, plain_host};
 use latchkey_core::fingerprint::{Framed, Parts, Recipe};
 
@@ -53,7 +51,7 @@ pub(super) fn copy_body_if_needed(body: &[u8], digests: &[Digest], rule: &Rule) 
 /// configuration that 0.3.0 generated normalised paths. Adds their indexes to `by_name`.
 pub(super) fn frames_with_normalized_path(
     request: &Parts<'_>,
-    recipes: &[Cow<'_, Recipe>],
+    recipes: &[Recipe],
     by_name: &mut [Vec<usize>],
 ) -> Vec<Framed> {
     let Some(path) = normalized_path(request.path) else { return Vec::new() };

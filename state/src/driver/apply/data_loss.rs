@@ -5,6 +5,8 @@
 //! shard of a Redis cluster is one, and any other store has only the part 0. A *transaction* is the
 //! server's work on one key of a batch.
 
+use latchkey_core::data_loss::Loss;
+
 use crate::Driver;
 use crate::driver::stamps::Inspection;
 use crate::driver::transaction::Transaction;
@@ -49,21 +51,20 @@ impl Driver {
             if let Err(error) = &stamps[index] {
                 transaction.fail(error.clone());
             }
-            if let Some(namespace) = transaction.namespace_that_heeds_losses() {
-                transaction.has_loss = loss.as_ref().is_some_and(|loss| loss.affects(namespace));
-            }
+            transaction.has_loss =
+                loss.as_ref().is_some_and(|loss| transaction.is_stopped_by(loss));
         }
     }
 }
 
-impl<'o> Transaction<'o> {
+impl Transaction<'_> {
     fn needs_loss_check(&self, may_have_moved: bool) -> bool {
         self.claims().any(|claim| claim.heeds_loss || may_have_moved)
     }
 
-    /// The key's namespace, if the rule of one of its claims suspends requests after the store has
-    /// lost data.
-    fn namespace_that_heeds_losses(&self) -> Option<&'o str> {
-        self.claims().find(|claim| claim.heeds_loss).map(|claim| claim.subject.namespace.as_str())
+    /// Whether the rule of one of the claims suspends requests after this `loss`.
+    fn is_stopped_by(&self, loss: &Loss) -> bool {
+        let mut heeding = self.claims().filter(|claim| claim.heeds_loss);
+        heeding.any(|claim| loss.stops(&claim.subject.namespace, claim.has_default_loss))
     }
 }

@@ -189,6 +189,8 @@ fn claim(key: u8, execution: u8) -> Operation {
             waited: false,
             age_us: 0,
             heeds_loss: false,
+            has_default_loss: false,
+            only_looks: false,
             deliveries: Vec::new(),
             omits_deliveries: false,
             previous: Vec::new(),

@@ -48,6 +48,8 @@ fn run(address: u8) -> ObservedRun {
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: vec![[address; 32]],
         omits_deliveries: false,
     };

@@ -21,13 +21,20 @@ pub(super) async fn check(client: &Client, settings: &Settings) {
         found.push(StoreRisk::AsynchronousStandby);
         if !settings.risks.list().contains(&StoreRisk::AsynchronousStandby) {
             tracing::warn!(
-                "Postgres does not wait for a standby, so requests can run twice after a \
-                 failover. Set `synchronous_standby_names`, and `synchronous_commit = on`"
+                "Postgres does not wait for a standby, so a failover can lose keys. That stops \
+                 payments until an operator has looked. Set `synchronous_standby_names`, and \
+                 `synchronous_commit = on`"
             );
         }
     }
     if row.get("skips_fsync") {
         found.push(StoreRisk::NoFsync);
+        if !settings.risks.list().contains(&StoreRisk::NoFsync) {
+            tracing::warn!(
+                "Postgres has `fsync = off`, so a crash of its machine can lose keys. That stops \
+                 payments until an operator has looked. Set `fsync = on`"
+            );
+        }
     }
 
     settings.risks.set("primary", found);

@@ -66,9 +66,9 @@ fn tolerated_risks(info: &str, settings: &Settings, address: &Address) -> Vec<St
         warn_once(
             &WARNED,
             address,
-            "Redis has no append-only file, so requests can run again after it crashes. Run \
-             `CONFIG SET appendonly yes` before you change its configuration file, or it starts \
-             empty",
+            "Redis has no append-only file, so its restart can lose keys. That stops payments \
+             until an operator has looked. Run `CONFIG SET appendonly yes` before you change its \
+             configuration file, or it starts empty",
         );
         let is_single = matches!(settings.topology, Topology::Server)
             && info_field(info, "connected_slaves") == Some("0");

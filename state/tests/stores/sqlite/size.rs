@@ -63,6 +63,8 @@ fn new_claim() -> Claim {
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: vec![random_bytes()],
         omits_deliveries: false,
         previous: Vec::new(),

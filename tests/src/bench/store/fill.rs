@@ -270,6 +270,8 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         waited: false,
         age_us: 0,
         heeds_loss: false,
+        has_default_loss: false,
+        only_looks: false,
         deliveries: vec![[1; 32]],
         omits_deliveries: false,
         previous: Vec::new(),

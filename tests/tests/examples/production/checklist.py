@@ -39,7 +39,6 @@ def break_rules(shop):
         ("clients", '"client": {', '"open_to_strangers": false, "client": { "missing": "anonymous",'),
         ("retention", '"once_per"', '"ttl_s": 20, "once_per"'),
         ("unknown-outcomes", '"once_per"', '"on_ambiguous": "reexecute", "once_per"'),
-        ("store-loss", '"on_store_loss": "reject"', '"ttl_s": 86400'),
         ("two-servers", f"port_value: {shop.second}", "port_value: 1"),
     ]:
         assert old in good, old

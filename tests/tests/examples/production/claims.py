@@ -63,7 +63,7 @@ def call(port, token, operation):
 
 
 def pay(port, token, key, crashes=False):
-    """Whether the payment has run. If it `crashes`, its key is stuck. The rule has `on_store_loss: reject`."""
+    """Whether the payment has run. If it `crashes`, its key is stuck."""
     execution = unanswered.pop(key, None) or os.urandom(16)
     candidate = {1: {1: 1, 2: b"a", 3: bytes(32)}, 2: b"upstream-key"}
     terms = {1: 2, 2: 3, 3: 60_000_000, 4: DAY_US, 5: DAY_US}

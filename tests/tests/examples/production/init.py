@@ -6,7 +6,7 @@ import subprocess
 import sys
 from itertools import count
 
-from machine import ANY_PORTS, POSTGRES, REDIS, ROOT, Machine, expect, redis
+from machine import ANY_PORTS, LATCHKEY, POSTGRES, REDIS, ROOT, Machine, expect, redis
 
 SERVE = f"serve --listen 127.0.0.1:0 {ANY_PORTS}"
 
@@ -140,6 +140,20 @@ def wrong_stores():
         (machine.folder / "staging").rename(machine.folder / "renamed")
         machine.run("init --store sqlite:state.sqlite", says="The former address", folder="renamed")
         machine.run("token list", says="renamed/state.sqlite", folder="renamed")
+
+
+def memory_only():
+    with Machine() as machine:
+        redis("CONFIG SET appendonly no")
+        before = machine.files()
+        machine.run(f"init --store {REDIS}", 1, "CONFIG SET appendonly yes")
+        expect(machine.files(), before)
+
+        redis("CONFIG SET appendonly yes")
+        machine.run(f"init --store {REDIS}")
+        redis("CONFIG SET appendonly no")
+        machine.run(f"init --store {REDIS}")
+        machine.start("server", [LATCHKEY, *SERVE.split()], "That stops payments", **machine.variables)
 
 
 globals()[sys.argv[1]]()

@@ -9,7 +9,8 @@ use crate::recipes::script;
 
 /// Runs one function of a script, with an empty Postgres and an empty Redis.
 async fn run(file: &str, function: &str) -> anyhow::Result<()> {
-    let (postgres, redis) = (PostgresServer::start(), RedisServer::start(&[]).await);
+    let postgres = PostgresServer::start();
+    let redis = RedisServer::start(&["--appendonly", "yes"]).await;
     postgres.run("ALTER SYSTEM SET fsync = on").await;
     postgres.run("SELECT pg_reload_conf()").await;
     let mut python = script(&format!("../production/{file}"))?;
@@ -62,6 +63,11 @@ async fn init_can_be_killed_at_each_write() -> anyhow::Result<()> {
 #[tokio::test]
 async fn init_names_each_obstacle_and_changes_nothing() -> anyhow::Result<()> {
     run("init.py", "obstacles").await
+}
+
+#[tokio::test]
+async fn init_refuses_a_new_redis_that_a_restart_would_empty() -> anyhow::Result<()> {
+    run("init.py", "memory_only").await
 }
 
 #[tokio::test]

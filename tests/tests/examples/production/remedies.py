@@ -169,9 +169,10 @@ def move_store(api, advice, store):
 def stores(api):
     place = Redis(None, 0)
     until("a key is stored", lambda: api.pay("before-the-move") == 201)
-    redis("CONFIG SET appendonly no maxmemory 500mb")
+    redis("CONFIG SET maxmemory 500mb")
     with api.following("durable-store", REDIS, code=1, after="fail") as advice:
         move_store(api, advice, REDIS)
+        redis("CONFIG SET appendonly no")
     with api.server.expecting():
         until("the key is replayed", lambda: api.pay("before-the-move") == 201)
     api.follow("durable-store", flags=ACCEPT_STORE, after="accepted")
@@ -199,11 +200,10 @@ def stores(api):
         api.serve("second", api.second)
 
 
-def the_guides_three_items(api):
-    api.expect_failing("backup", "store-loss", "alerts", scrapes=False)
+def the_guides_two_items(api):
+    api.expect_failing("backup", "alerts", scrapes=False)
     assert "orders" not in api.run("check --production", 1).stdout
     api.follow("backup", "postgres.sqlite")
-    api.follow("store-loss")
     chat = GatedServer(lambda _: (200, None))
     with api.following("alerts", f"http://127.0.0.1:{chat.server_port}/hook"):
         api.answer_once(500)
@@ -215,7 +215,7 @@ def the_guides_three_items(api):
 def rules(api):
     api.change_rule(ttl_s=3600)
     api.follow("retention", 86400)
-    api.change_rule(on_state_failure="pass", on_store_loss="continue")
+    api.change_rule(on_state_failure="pass")
     api.wait_for("state-failure", "accepted", "--accept state-failure")
     api.follow("state-failure")
 
@@ -244,7 +244,6 @@ def listens(port):
 def questions(api):
     asked = {"before": "question", "after": "question"}
     api.follow("statuses", 200, "result", "declined", **asked)
-    api.follow("proxies", **asked)
     api.follow("shedding", before="question")
     api.answer_once(503)
     until("the retry after a 503 runs", lambda: api.pay("shed") == 201)
@@ -279,7 +278,7 @@ def access(api):
 
 def main():
     with Api() as api:
-        for part in one_server, traffic, stores, the_guides_three_items, rules, questions, access:
+        for part in one_server, traffic, stores, the_guides_two_items, rules, questions, access:
             part(api)
         api.expect_failing(scrapes=False)
         expect(api.all_remedies() ^ api.followed, set())

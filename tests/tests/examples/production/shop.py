@@ -28,7 +28,7 @@ class Shop(Machine):
             (self.folder / "rules.json").write_text(json.dumps(rules))
             self.run(f"{APPLY} {states}")
             return
-        rule = "--path /v1/payments --exact --client-jwt-claim sub --once-per body:order --on-store-loss reject"
+        rule = "--path /v1/payments --exact --client-jwt-claim sub --once-per body:order"
         self.run(f"{INTO} {rule} {states} --observe", says="POST and PATCH to `/v1/payments`")
 
     def init(self, store):

@@ -76,7 +76,7 @@ async fn oscars_purchases_pass_the_right_rule_and_fail_each_mistake() -> anyhow:
     let mut recorder = script("../purchases/record.py")?;
     let _postgres = start_postgres_for(&mut recorder).await;
     let purchases = Purchases::record(recorder, "oscar")?;
-    let rule = json!({"paths": ["/checkout/preview/"], "one_at_a_time": "cookie:sessionid", "outcomes": {"declined": [200]}});
+    let rule = json!({"paths": ["/checkout/preview/"], "one_at_a_time": "cookie:sessionid", "cooldown_s": 0, "outcomes": {"declined": [200]}});
     purchases.expect(&rule, &json!({"outcomes": null}), None)?;
     purchases.expect(&rule, &json!({"match": {"methods": ["PUT"]}}), Some("another method"))?;
     purchases.expect_mistakes_about_sessions(&rule)

@@ -14,6 +14,7 @@ use serde_json::json;
 use crate::rules::profiles::orders;
 
 fn open_webhook(setup: &mut Setup) -> anyhow::Result<()> {
+    setup.rule("orders").as_object_mut().map(|rule| rule.remove("on_conflict"));
     orders(json!({ "source": "github-events", "client": { "fixed": "github" } }))(setup)
 }
 

@@ -149,14 +149,12 @@ fn multipart(boundary: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forms_and_multipart_bodies_are_compared_by_their_bytes() {
+async fn forms_are_compared_by_their_bytes_and_uploads_without_their_boundary() {
     play_scripted(any_mode(), json_payments, async |act, upstream, _| {
         let form = [("a=1&b=2", "a=1&b=2", true), ("a=1&b=2", "b=2&a=1", false)];
         let form_type = ("content-type", "application/x-www-form-urlencoded");
         compare(act, upstream, &[form_type], &form).await?;
-        for (book, boundary, same) in
-            [("payments", "one", true), ("payments", "two", false), ("orders", "one", true)]
-        {
+        for (book, boundary) in [("payments", "one"), ("payments", "two"), ("orders", "two")] {
             let name = &format!("multipart-{book}-{boundary}");
             let request = |boundary: &str| {
                 let request = Request::post(&path(book, name)).key(name);
@@ -165,7 +163,7 @@ async fn forms_and_multipart_bodies_are_compared_by_their_bytes() {
             };
             let requests = (&request("one"), &request(boundary));
             let is_same = is_the_same(act, upstream, name, requests).await?;
-            ensure!(is_same == same, "{name}: {is_same}");
+            ensure!(is_same, "{name}");
             let received = &upstream.received(name, 1)?[0];
             ensure!(received.body == multipart("one").into_bytes(), "{received:?}");
         }

@@ -361,7 +361,8 @@ async fn clients_cannot_forge_latchkeys_upstream_headers() {
             ]
             .into_iter()
             .fold(request, |request, name| request.header(name, "77"));
-            check_number(act, &request.header("x-theirs", "77"), "1", false).await?;
+            check_number(act, &request.header("x-theirs", "77").bytes("an order"), "1", false)
+                .await?;
             let [received] = &upstream.received(name, 1)?[..] else { unreachable!() };
             let forged = received.headers.iter().filter(|(_, value)| value == "77");
             let forged: Vec<_> = forged.map(|(name, _)| name.as_str()).collect();

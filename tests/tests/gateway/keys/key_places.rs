@@ -59,7 +59,8 @@ async fn a_key_is_found_in_every_wrapping_and_the_body_stays_unchanged() {
     let rule = orders(json!({ "key": { "body": "order.key", "required": false } }));
     play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
         let document = |key: &str| json!({ "order": { "key": key } }).to_string();
-        let utf16 = document("wide").encode_utf16().flat_map(u16::to_be_bytes).collect();
+        let marked = format!("\u{feff}{}", document("wide"));
+        let utf16 = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
         let upload = |name: &str, value: &str| {
             let head = format!("content-disposition: form-data; name=\"{name}\"");
             format!("--x\r\n{head}\r\n\r\n{value}\r\n--x--\r\n").into_bytes()

@@ -64,6 +64,7 @@ async fn a_corrected_form_pays_once_after_a_double_click_and_keeps_the_session()
         let mut rule: Value = serde_json::from_str(&rule.replace("/thanks", "thanks"))?;
         rule.as_object_mut().context("no rule")?.remove("match");
         orders(rule)(setup)?;
+        setup.rule("orders").as_object_mut().context("no rule")?.remove("on_conflict");
         setup.rule("orders")["execute"]["timeout_ms"] = 30_000.into();
         setup.ingress.replace("{ header: x-api-key }", "{ query: key }")?;
         lead_to(address, setup)

@@ -34,7 +34,7 @@ async fn pays_once_with(name: &str, rule: Value, responses: &[String]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upload_is_retried_with_a_new_boundary() {
-    pays_once("new_boundary", json!({ "fingerprint": { "normalize": ["multipart"] } })).await;
+    pays_once("new_boundary", json!({})).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -34,6 +34,7 @@ async fn a_service_that_repeats_the_key_shows_the_client_its_own() {
     play_scripted(&EVERY_MODE, own_header, async |act, upstream, _| {
         let names = ["idempotency-key", "paypal-request-id", "x-idempotent-token"];
         let request = Request::post(&path("payments", "echo")).header(names[1], "\"order-1\"");
+        let request = request.bytes("an order");
         upstream.respond_with("echo", &[response(429, &[], "")]);
         act.send(&request).await?;
         let received = upstream.received("echo", 1)?.remove(0);

@@ -89,7 +89,8 @@ async fn the_first_rule_that_matches_host_path_and_method_applies() {
             (("POST", "notshop.example", "/a/scripted/host-5"), None),
             (("POST", "xpay.example", "/a/scripted/host-6"), None),
             (("POST", "pay.example", "/b/scripted/host-7"), None),
-            (("PUT", "pay.example", "/a/scripted/host-8"), None),
+            // A PUT with a key needs no `methods`.
+            (("PUT", "pay.example", "/a/scripted/host-8"), Some(409)),
             // It comes before the rules below.
             (("PATCH", "pay.example", "/a/scripted/exact"), Some(409)),
             // The exact path, whatever the query; by default also PATCH.

@@ -1,4 +1,4 @@
-"""The manual's rule for a service behind Caddy."""
+"""A service behind Caddy, which repeats a request that has a key and no body."""
 
 import os
 
@@ -20,13 +20,13 @@ class Caddy(Case):
             }}""")
         self.envoy.start("proxy", [os.environ["CADDY"], "run", "--config", file], self.envoy.proxy_port)
 
-    def test_without_the_field_caddy_repeats_a_crash_on_a_reused_connection(self):
+    def test_by_default_a_crash_does_not_run_again(self):
         self.guard(host=TO_PROXY)
-        self.runs_once("success", "")
-        self.reaches_service(2, "crash", "", reply=crash)
-
-    def test_with_the_field_a_crash_does_not_run_again(self):
-        self.guard(snippet("docs/service-details.md", "Behind another proxy", "json"), host=TO_PROXY)
         self.runs_once("success", "")
         self.holds("crash", "")
         self.assertIn("idempotency-operation", self.service.requests[-1].headers)
+
+    def test_with_the_pages_field_caddy_repeats_a_crash_on_a_reused_connection(self):
+        self.guard(snippet("docs/service-details.md", "Behind another proxy", "json"), host=TO_PROXY)
+        self.runs_once("success", "")
+        self.reaches_service(2, "crash", "", reply=crash)

@@ -1,6 +1,6 @@
 """Snippets that say how a request is sent and answered."""
 
-from rig.case import Case, fields, rule
+from rig.case import PAID, Case, fields, rule
 from rig.envoy import API, API_KEY
 from rig.service import Reply
 from snippets import snippet
@@ -36,13 +36,20 @@ class Execution(Case):
             self.protects()
             self.assertEqual(self.envoy.errors(), [])
 
-    def test_a_duplicate_waits_for_the_first_response(self):
+    def test_a_duplicate_gets_409_at_once_under_reject(self):
         for text in [
             snippet("docs/rule-details.md", "Duplicates that wait", "json"),
             snippet("docs/filter.md", "on_conflict", "json"),
         ]:
             self.guard(text)
-            self.duplicate_waits("key")
+            duplicates = []
+
+            def send_duplicate(_request, duplicates=duplicates):
+                duplicates.append(self.send("key", transient=["state-unavailable"]).code)
+                return PAID
+
+            self.runs("key", reply=send_duplicate)
+            self.assertEqual(duplicates, ["request-in-progress"])
 
     def test_a_budget_admits_a_retry_but_none_after_a_crash(self):
         self.guard(snippet("docs/filter.md", "retry.budget", "json"))

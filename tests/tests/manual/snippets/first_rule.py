@@ -6,7 +6,7 @@ import uuid
 
 from rig.case import Case, fields
 from rig.envoy import API, API_KEY
-from rig.programs import LATCHKEY, until
+from rig.programs import until
 from snippets import guide_rule, inline
 
 STATE = {"timeout_ms": 2500}
@@ -27,19 +27,8 @@ class FirstRule(Case):
         self.replays("key", **upload("one"))
         self.rejects("key-reused", "key", **upload("two"))
 
-    def test_a_rule_in_use_gets_the_fingerprint_only_with_previous(self):
-        former = {name: value for name, value in guide_rule().items() if name != "fingerprint"}
-        self.configure({"rules": [former | {"client": {"jwt_claim": "sub"}}]})
-        self.runs("key", path="/v1/payouts")
-
-        old = self.envoy.write("old.json", json.dumps({"rules": [former]}))
-        new = self.envoy.write("new.json", json.dumps({"rules": [guide_rule()]}))
-        refused = self.envoy.run(LATCHKEY, "check", new, "--against", old, "--json", check=False)
-        self.assertEqual(refused.returncode, 1)
-        [fix] = re.findall(r'"previous": .*\]', json.loads(refused.stdout)["findings"][0]["instead"])
-
-        self.change({"rules": [guide_rule(client={"jwt_claim": "sub"}, **fields(fix))]})
-        self.replays("key", path="/v1/payouts")
+    def test_it_has_one_field_besides_paths_and_client(self):
+        self.assertEqual(set(guide_rule()), {"paths", "client", "key"})
 
     def test_the_label_finds_a_stuck_key_and_may_repeat_or_be_missing(self):
         label = fields(inline("docs/envoy.md", '"label": "body:reference", "label_repeats": true'))
@@ -60,7 +49,7 @@ class FirstRule(Case):
         ]
         for mode in ("observe", "enforce"):
             name = f"ignores-{mode}"
-            self.add_filter_to(API, guide_rule(name=name, mode=mode), state=STATE)
+            self.add_filter_to(API, guide_rule(name=name, mode=mode, match={"methods": ["POST"]}), state=STATE)
             for harmless in ({"key": None}, {"key": None, "method": "PUT"}, {"key": "get", "method": "GET"}):
                 self.runs(**PAYOUT, **harmless)
             for request in requests:

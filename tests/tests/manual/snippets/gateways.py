@@ -23,7 +23,7 @@ class Gateways(Case):
     def test_after_a_loss_of_the_store_no_retry_pays_again(self):
         self.server.serve('store = "sqlite:state.sqlite"')
         self.envoy.launch(self.server.port, self.service.server_port)
-        self.guard(snippet("docs/checklist.md", "2. Plan for lost keys", "json"))
+        self.guard()
         self.runs_once("key")
 
         with closing(sqlite3.connect(self.server.folder / "state.sqlite", timeout=120)) as store, store:

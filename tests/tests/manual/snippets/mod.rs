@@ -36,7 +36,7 @@ fn outcomes_let_no_request_run_again_after_its_work() -> anyhow::Result<()> {
 }
 
 #[test]
-fn caddy_repeats_no_request_with_the_pages_rule() -> anyhow::Result<()> {
+fn caddy_repeats_no_request_by_default() -> anyhow::Result<()> {
     output(unittest(&["caddy"])?.env("CADDY", fetched(&["caddy"])?)).map(drop)
 }
 
@@ -58,6 +58,11 @@ fn rules_and_envoys_lines_do_what_their_pages_say() -> anyhow::Result<()> {
 #[test]
 fn the_first_rule_fits_an_ordinary_api_also_one_that_checks_its_own_tokens() -> anyhow::Result<()> {
     output(&mut unittest(&["first_rule", "own_tokens"])?).map(drop)
+}
+
+#[test]
+fn the_smallest_rule_leaks_and_repeats_nothing() -> anyhow::Result<()> {
+    output(&mut unittest(&["defaults", "charsets"])?).map(drop)
 }
 
 #[test]

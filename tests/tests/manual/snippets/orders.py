@@ -49,6 +49,10 @@ class Orders(Case):
         self.configure({"rules": [{"paths": ["/"], **fields(snippet("docs/filter.md", "one_at_a_time", "json"))}]})
         self.duplicate_waits(None, headers={"cookie": "sessionid=alice"})
 
+    def test_a_session_without_a_cooldown_takes_its_next_step_at_once(self):
+        self.configure({"rules": [{"paths": ["/"], **fields(snippet("docs/filter.md", "cooldown_s", "json"))}]})
+        self.passes_unguarded(None, headers={"cookie": "sessionid=alice"})
+
     def reopen_last_payment(self):
         """Returns the status of the page's call."""
         headers = self.service.requests[-1].headers

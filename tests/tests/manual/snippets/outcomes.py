@@ -94,7 +94,7 @@ class Conditions(Case):
         self.runs_once("shed", {"order": "shed"}, reply=result("Paid"))
 
     def test_only_a_redirect_to_the_payment_page_lets_the_next_card_through(self):
-        session = fields(snippet("docs/filter.md", "cooldown_s", "json"))
+        session = fields(snippet("docs/filter.md", "one_at_a_time", "json"))
         decline = fields(snippet("docs/sessions.md", "Let the next card through", "json"))
         self.configure({"rules": [{"paths": ["/"], **session, **decline}]})
 

@@ -125,9 +125,6 @@ with_postgres() {
   local second=$!
   python3 "$PAGES/fixtures/shop/chat.py" &
   follow_with_sudo checklist.md 'Make a backup'
-  sed -i 's/"client"/"on_store_loss": "reject", &/' rules.json
-  follow checklist.md 'Plan for lost keys'
-  envoy -c envoy.yaml
   printed checklist.md 'Turn on alerts' | sudo env --chdir /etc/latchkey SLACK_URL=http://127.0.0.1:8099/hook sh -e
   sudo systemctl restart latchkey
   # The chat hears of one stuck key, among enough good payments.

@@ -2,7 +2,7 @@
 
 use super::Field;
 use crate::config::{ClientName, ClientRule, Source, raw};
-use crate::http::part::is_credential_header;
+use crate::fingerprint::is_credential_header;
 
 /// The default metadata key of a verified JWT's payload. Most examples for Envoy's `jwt_authn` use
 /// this name.

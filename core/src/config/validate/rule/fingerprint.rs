@@ -33,7 +33,9 @@ pub(super) fn fingerprints(field: &Field<'_>, raw: raw::Fingerprint, key: &KeyRu
 }
 
 fn recipe(field: &Field<'_>, raw: raw::Recipe) -> Recipe {
-    let raw::Recipe { body, headers, query_exclude, host, mut body_exclude, mut normalize } = raw;
+    let raw::Recipe { body, headers, query_exclude, host, mut body_exclude, normalize } = raw;
+    let has_default_formats = normalize.is_none();
+    let mut normalize = normalize.unwrap_or_default();
 
     let headers = field.at("headers").items(headers, HEADERS_MAX);
     let headers = headers.iter().map(|(item, text)| header_or_cookie(item, text)).collect();
@@ -55,7 +57,16 @@ fn recipe(field: &Field<'_>, raw: raw::Recipe) -> Recipe {
     sort(&mut normalize);
     normalize.dedup();
 
-    Recipe { body, headers, query_exclude, host, body_exclude, normalize, ..Recipe::default() }
+    Recipe {
+        body,
+        headers,
+        query_exclude,
+        host,
+        body_exclude,
+        normalize,
+        has_default_formats,
+        ..Recipe::default()
+    }
 }
 
 /// Validates an entry of `fingerprint.headers`: a header's name, or `cookie:NAME`.

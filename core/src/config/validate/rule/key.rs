@@ -7,8 +7,9 @@
 use super::Field;
 use crate::bounds::{HEADERS_MAX, PARTS_MAX};
 use crate::config::{KeyRule, Part, Source, raw};
+use crate::fingerprint::is_credential_name;
 use crate::http::our_headers;
-use crate::http::part::{FORMS, is_credential_name, is_header_name};
+use crate::http::part::{FORMS, is_header_name};
 use crate::key::KEY_LENGTH_MAX_BYTES;
 
 pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> KeyRule {
@@ -47,7 +48,8 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
         required: raw.required,
         syntax: raw.syntax,
         length_max: raw.length_max,
-        upstream: raw.upstream,
+        upstream: raw.upstream.unwrap_or_default(),
+        upstream_without_body: raw.upstream.unwrap_or_default(),
     }
 }
 

@@ -9,9 +9,12 @@ use crate::http::condition::Condition;
 /// of `paths` is a plain prefix, or a template for a whole path, such as `/carts/{cart}/complete`.
 pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<String>>) -> Match {
     let field = rule.at("match");
-    check_methods(&field.at("methods"), &raw.methods);
-
     check_path_settings(rule, &raw, prefixes.as_deref());
+
+    let has_keyed_methods = raw.methods.is_none();
+    // The methods that HTTP does not call idempotent (RFC 9110 §9.2.2, draft §1).
+    let methods = raw.methods.unwrap_or_else(|| vec!["POST".to_owned(), "PATCH".to_owned()]);
+    check_methods(&field.at("methods"), &methods);
 
     let hosts = field.at("hosts").items(raw.hosts, HOSTS_MAX);
     let hosts = hosts.iter().map(|(item, written)| host(item, written)).collect();
@@ -33,7 +36,7 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
     }
 
     let when = raw.when.and_then(|when| field.at("when").valid(Condition::on_request(&when)));
-    Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case, when }
+    Match { methods, has_keyed_methods, hosts, paths, ignore_case: raw.ignore_case, when }
 }
 
 /// Checks that a rule has either `paths`, or one of the three path fields of `match`, or no path at

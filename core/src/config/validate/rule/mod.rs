@@ -15,15 +15,16 @@ mod terms;
 
 use super::field::Field;
 use crate::bounds::{
-    HEADERS_MAX, MISMATCH_STATUSES, OUTCOMES_BYTES_MAX, PREVIOUS_MAX, REQUEST_BODY_MAX_BYTES,
-    RESPONSE_BODY_MAX_BYTES, RETRY_AFTER_MAX_S, WAIT_MAX_MS,
+    EXECUTE_TIMEOUT_DEFAULT_MS, HEADERS_MAX, MISMATCH_STATUSES, OUTCOMES_BYTES_MAX, PREVIOUS_MAX,
+    REQUEST_BODY_MAX_BYTES, RESPONSE_BODY_MAX_BYTES, RETRY_AFTER_MAX_S, WAIT_MAX_MS,
 };
 use crate::config::{
-    DEFAULT_RULE, Execute, NO_RULE, OnConflict, OnStateFailure, OnStoreLoss, Previous, Profile,
-    ResponseRule, Rule, RuleMode, Source, StoreRule, raw,
+    Charset, DEFAULT_RULE, Execute, NO_RULE, OnConflict, OnStateFailure, OnStoreLoss, Previous,
+    Profile, ResponseRule, Rule, RuleMode, Source, StoreRule, UpstreamKey, raw,
 };
 use crate::http::classify::{Statuses, Word};
 use crate::http::part::Part;
+use crate::record::OnAmbiguous;
 use crate::retention::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
 use client::client;
 use execute::{default_listen_ms, execute};
@@ -33,6 +34,10 @@ use matching::matches;
 use orders::once_per;
 use retry::retry;
 use terms::{check_time_to_ask, terms};
+
+/// How much longer than the rule's timeout a duplicate waits by default: the time to store a
+/// response, and for a duplicate on another gateway to find it.
+const WAIT_MARGIN_MS: u32 = 5_000;
 
 /// Checks and builds one rule. `mode` and `namespace` are the configuration's, and serve as
 /// defaults.
@@ -49,8 +54,14 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         field.at("on_mismatch.status").error(reason);
     }
 
-    let account_headers = account_headers(&raw);
-    let key = key(field, &raw.key, raw.source);
+    let profile_headers = profile_headers(&raw);
+    let heeds_loss = heeds_loss(&raw);
+    let charset = charset(field, raw.charset.as_deref());
+    let mut key = key(field, &raw.key, raw.source);
+    if raw.key.upstream.is_none() && raw.on_ambiguous == OnAmbiguous::Hold {
+        // See `REPEATED_BY_GO`. Under the other policies, the service removes duplicates by its key.
+        key.upstream_without_body = UpstreamKey::Operation;
+    }
     let fingerprints = fingerprints(&field.at("fingerprint"), raw.fingerprint, &key);
 
     let stranger_keys_max = raw.stranger_keys_max.unwrap_or(KEYS_MAX_DEFAULT);
@@ -61,10 +72,13 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
     }
 
     let written_listen_ms = raw.execute.listen_ms;
+    let timeout_ms = raw.execute.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
     let mut rule = Rule {
         name,
-        account_headers,
-        heeds_loss: raw.on_store_loss == OnStoreLoss::Reject,
+        profile_headers,
+        charset,
+        heeds_loss,
+        has_default_loss: raw.on_store_loss.is_none(),
         source: raw.source,
         mode: raw.mode.unwrap_or(mode),
         matches: matches(field, raw.matches, raw.paths),
@@ -85,10 +99,10 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         ),
         execute: execute(&field.at("execute"), raw.execute),
         terms,
-        on_conflict: on_conflict(&field.at("on_conflict"), &raw.on_conflict),
+        on_conflict: on_conflict(&field.at("on_conflict"), &raw.on_conflict, timeout_ms),
         mismatch_status,
         on_state_failure: raw.on_state_failure,
-        statuses: statuses(&field.at("outcomes"), &raw.outcomes),
+        statuses: Statuses { charset, ..statuses(&field.at("outcomes"), &raw.outcomes) },
         request_body_max_bytes: raw.request_body_max_bytes,
         responses: ResponseRule {
             errors: raw.responses.errors,
@@ -121,11 +135,37 @@ fn derive_settings(rule: &mut Rule, written_listen_ms: Option<u32>, session: Opt
     if let Some(part) = session {
         sessions::apply(rule, part);
     }
+    // Another method would pay the same order, or take the session.
+    let is_for_keys = rule.once_per.is_none() && !rule.key.is_session && !rule.is_for_events();
+    // Each request has such a part, so the client has not asked for a guard.
+    let is_in_each = |part: &Part| matches!(part, Part::Body | Part::Path(_) | Part::Cookie(_));
+    if !is_for_keys || rule.key.forms.iter().flatten().any(is_in_each) {
+        rule.matches.has_keyed_methods = false;
+    }
+    if !rule.has_implied_headers() {
+        for recipe in &mut rule.fingerprints {
+            recipe.has_default_formats = false;
+        }
+    }
     rule.is_label_credential = has_credential_in_label(rule);
 }
 
-/// The headers that select the account for which a request acts, such as `Stripe-Account`.
-fn account_headers(raw: &raw::Rule) -> &'static [&'static str] {
+/// Whether requests stop after a loss of data. By default they do, unless the rule accepts repeats.
+fn heeds_loss(raw: &raw::Rule) -> bool {
+    let Some(choice) = raw.on_store_loss else {
+        return raw.on_ambiguous.holds()
+            && raw.on_state_failure == OnStateFailure::Reject
+            && raw.one_at_a_time.is_none();
+    };
+    choice == OnStoreLoss::Reject
+}
+
+fn charset(parent: &Field<'_>, label: Option<&str>) -> Charset {
+    label.and_then(|label| parent.at("charset").valid(label.parse())).unwrap_or_default()
+}
+
+/// See [`Rule::profile_headers`].
+fn profile_headers(raw: &raw::Rule) -> &'static [&'static str] {
     // Include the API profiles of the rule's earlier settings (`previous`): fingerprints that were
     // stored under them only match with their account headers.
     let previous_profiles = raw.previous.iter().filter_map(|previous| previous.profile);
@@ -178,7 +218,7 @@ fn check_on_state_failure(rule: &Field<'_>, raw: &raw::Rule) {
                       `reject`, or set key.required to false";
         rule.at("on_state_failure").error(reason);
     }
-    if raw.on_store_loss == OnStoreLoss::Reject {
+    if raw.on_store_loss == Some(OnStoreLoss::Reject) {
         let reason = "`reject` has no effect, because on_state_failure `pass` lets these requests \
                       through. Remove one of them";
         rule.at("on_store_loss").error(reason);
@@ -200,17 +240,21 @@ fn previous(list: &Field<'_>, raw: Vec<raw::Previous>, namespace: &str) -> Vec<P
         let fingerprints =
             fingerprints(&field.at("fingerprint"), raw.fingerprint.unwrap_or_default(), &key);
         let once_per = once_per(&field, raw.once_per, raw.orders);
-        entries.push(Previous { namespace, key, once_per, client, fingerprints });
+        let charset = charset(&field, raw.charset.as_deref());
+        entries.push(Previous { namespace, key, once_per, client, fingerprints, charset });
     }
     entries
 }
 
-fn on_conflict(field: &Field<'_>, raw: &raw::OnConflict) -> OnConflict {
+/// `timeout_ms` is how long the first request may run.
+fn on_conflict(field: &Field<'_>, raw: &raw::OnConflict, timeout_ms: u32) -> OnConflict {
     let (setting, wait_ms, retry_after_s) = match (&raw.reject, &raw.wait) {
         (Some(reject), None) => ("reject", 0, reject.retry_after_s),
         (None, Some(wait)) => {
-            field.at("wait.timeout_ms").range(wait.timeout_ms, 1, WAIT_MAX_MS);
-            ("wait", wait.timeout_ms, wait.retry_after_s)
+            let default_ms = timeout_ms.saturating_add(WAIT_MARGIN_MS).min(WAIT_MAX_MS);
+            let wait_ms = wait.timeout_ms.unwrap_or(default_ms);
+            field.at("wait.timeout_ms").range(wait_ms, 1, WAIT_MAX_MS);
+            ("wait", wait_ms, wait.retry_after_s)
         }
         (Some(_), Some(_)) | (None, None) => {
             field.error("use exactly one of `reject` and `wait`");

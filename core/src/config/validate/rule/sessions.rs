@@ -22,8 +22,9 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
     let text = raw.one_at_a_time.as_ref()?;
     // A setting counts as set if it differs from its default. Under `one_at_a_time`, the default of
     // `key.required` is `false`.
+    let upstream = raw.key.upstream.filter(|upstream| *upstream == UpstreamKey::default());
     let incompatible = [
-        ("key", raw.key != raw::Key { required: false, ..raw::Key::default() }),
+        ("key", raw.key != raw::Key { required: false, upstream, ..raw::Key::default() }),
         ("once_per", raw.once_per.is_some()),
         ("profile", raw.profile.is_some()),
         ("source", raw.source.is_some()),
@@ -65,6 +66,7 @@ pub(super) fn apply(rule: &mut Rule, part: Part) {
         headers: Vec::new(),
         forms: vec![vec![part]],
         upstream: UpstreamKey::Client,
+        upstream_without_body: UpstreamKey::Client,
         is_session: true,
         is_credential: true,
         ..rule.key.clone()

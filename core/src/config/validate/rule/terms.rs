@@ -35,7 +35,7 @@ pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
         held_ttl_us: held_ttl_s.saturating_mul(1_000_000),
         // This depends on the client, so `Rule::terms_for` sets it for each request.
         strangers: None,
-        derives_key: Some(raw.key.upstream != UpstreamKey::Client),
+        derives_key: Some(raw.key.upstream != Some(UpstreamKey::Client)),
         second_person: raw.second_person,
         label_repeats: raw.label_repeats,
         // The checksum of `outcomes`. The caller sets it for the rules that need it.

@@ -139,7 +139,6 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
         Item::TwoServers => servers::two_servers(facts),
         Item::Room => servers::room(facts),
         Item::Backup => servers::backup(facts),
-        Item::StoreLoss => rules::store_loss(facts),
         Item::StateFailure => facts.each_rule(rules::state_failure),
         Item::Access => servers::access(facts),
         Item::Changes => servers::changes(facts),

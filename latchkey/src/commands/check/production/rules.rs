@@ -9,7 +9,6 @@ use latchkey_core::record::OnAmbiguous;
 use latchkey_core::time::DAY_US;
 use latchkey_envoy_files::{Findings, Lint, Severity};
 
-use super::facts::Facts;
 use super::judgement::ItemResult::{Fail, Question, Unknown};
 use super::judgement::{Flaw, Judgement, RUN_CHECK, fails_if, unknown_if};
 use crate::explanations::checklist::Item;
@@ -24,6 +23,7 @@ pub(super) fn flaws(item: Item, findings: &Findings) -> Vec<Flaw> {
         let (result, question) = match lint {
             Lint::ClientUnproven => (Question, " Is that header always overwritten?"),
             Lint::ClientsAreOne => (Question, " Do you have only one client?"),
+            Lint::RoutingHeaderIgnored => (Question, " Do these services share their data?"),
             Lint::ClientFilterChanged => (Question, " Does each caller keep their name?"),
             Lint::ClientSourceChanged | Lint::RealmAdded => {
                 (Question, " Does each name mean the same client as before?")
@@ -61,6 +61,7 @@ fn item_of(lint: Lint) -> Option<Item> {
         | Lint::ClientMayBeGateway
         | Lint::ApiKeyPublic
         | Lint::ClientUnproven
+        | Lint::RoutingHeaderIgnored
         | Lint::JwtPayloadMissing
         | Lint::ClientCertificateOptional => Item::Clients,
         Lint::OrderIsSession | Lint::SessionCookieChanges => Item::Orders,
@@ -111,21 +112,6 @@ pub(super) fn decides_503(Rule { terms, statuses, .. }: &Rule) -> bool {
     terms.on_ambiguous != OnAmbiguous::Hold
         || statuses.word(503).is_some()
         || statuses.conditions.iter().any(|(_, condition)| condition.statuses.contains(&503))
-}
-
-/// Each rule must choose its `on_store_loss` in writing. The default does not count.
-pub(super) fn store_loss(facts: &Facts<'_>) -> Judgement {
-    for filter in facts.filters()? {
-        for (index, rule @ Rule { name, .. }) in filter.config().rules.iter().enumerate() {
-            // A rule that fails open can only continue.
-            let has_choice = rule.on_state_failure == OnStateFailure::Reject;
-            fails_if(
-                has_choice && filter.written()["rules"][index]["on_store_loss"].is_null(),
-                format!("The rule {name} has no plan for lost keys."),
-            )?;
-        }
-    }
-    Ok(())
 }
 
 pub(super) fn state_failure(Rule { name, on_state_failure, .. }: &Rule) -> Judgement {

@@ -63,7 +63,7 @@ pub(crate) struct IntoArguments {
     #[arg(long, group = "client", requires = "path", conflicts_with = "config")]
     client_uri_san: bool,
 
-    /// All callers are one client with this name, and can get each other's responses
+    /// All callers are one client with this name. A replay then needs the first request's credentials
     #[arg(long, value_name = "NAME")]
     #[arg(group = "client", requires = "path", conflicts_with = "config")]
     client_fixed: Option<String>,
@@ -118,12 +118,7 @@ impl IntoArguments {
         let client = self.client().unwrap_or_else(|| json!({ "fixed": OrderFlags::SHARED_CLIENT }));
 
         // An existing rule takes only the paths and the client.
-        let rule = json!({
-            "name": name,
-            "paths": self.path,
-            "client": client,
-            "on_conflict": { "wait": {} },
-        });
+        let rule = json!({ "name": name, "paths": self.path, "client": client });
         let rules = json!({ "rules": [rule] });
         Some(Document { name: Document::COMMAND_LINE.to_owned(), text: format!("{rules:#}\n") })
     }

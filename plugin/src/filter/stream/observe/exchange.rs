@@ -181,6 +181,7 @@ impl Exchange<'_> {
                 .missing_condition(&self.response, self.call.headers()),
             set_cookies: Vec::new(),
             answered_by: None,
+            is_resent: false,
         };
         Some(facts.attach(sealed, &claim.terms, request.recipient.as_ref(), secret))
     }

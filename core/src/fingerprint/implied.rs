@@ -1,0 +1,126 @@
+//! The headers that a fingerprint compares although its rule does not list them.
+//!
+//! Say that a partner sends `invoice-7` with `Sudo: carol`, and then with `Sudo: dave`. Or that all
+//! callers are one client, and Bob repeats Alice's key and body with his own token. Neither second
+//! request is a retry, so neither may get the first one's response.
+
+use latchkey_basics::sort::{sort, sort_by};
+
+use super::{BodyMode, Format, Parts, Recipe, names_caller};
+
+/// How the names of headers that choose an account end. `-id` may follow.
+const ACCOUNT_WORDS: [&str; 11] = [
+    "sudo",
+    "account",
+    "tenant",
+    "organization",
+    "organisation",
+    "org",
+    "merchant",
+    "workspace",
+    "on-behalf-of",
+    "on_behalf_of",
+    "stripe-context",
+];
+
+/// Which of a request's credentials its retry must repeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Credentials {
+    /// The client's name proves the caller, or the rule names its credential.
+    None,
+    /// Headers such as `Authorization` and `X-Api-Key`.
+    Headers,
+    /// Those headers, and all cookies.
+    HeadersAndCookies,
+}
+
+/// What a fingerprint compares by default: preconditions, the choice of an account, and perhaps
+/// credentials.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Implied {
+    /// Which credentials count.
+    pub credentials: Credentials,
+    /// Headers that do not count, because the key or the client's name has their value already.
+    pub except: Vec<String>,
+}
+
+/// Whether the header `name`, in lower case, is a precondition or chooses an account.
+#[must_use]
+pub fn is_compared_by_default(name: &str) -> bool {
+    let without_id = name.strip_suffix("id").map_or(name, |rest| rest.trim_end_matches(['-', '_']));
+    let chooses_account = ACCOUNT_WORDS.iter().any(|word| without_id.ends_with(word));
+    chooses_account || name == "if" || name.starts_with("if-")
+}
+
+impl Implied {
+    /// The names and values of the `headers` that count, in an order that the client cannot change.
+    pub(super) fn values<'a>(&self, headers: &'a [(String, String)]) -> Vec<(&'a str, &'a [u8])> {
+        let mut values = Vec::new();
+        let mut cookies = Vec::new();
+        for (name, value) in headers {
+            if name == "cookie" {
+                if self.credentials == Credentials::HeadersAndCookies {
+                    let pairs = value.split(';').map(|pair| pair.trim().as_bytes());
+                    cookies.extend(pairs.filter(|pair| !pair.is_empty()));
+                }
+            } else if self.compares(name) {
+                values.push((name.as_str(), value.as_bytes()));
+            }
+        }
+
+        // The lines of one header keep their order.
+        sort_by(&mut values, |(one, _), (other, _)| one.cmp(other));
+        sort(&mut cookies);
+        if self.credentials == Credentials::HeadersAndCookies {
+            // A request without cookies differs from one whose cookies do not count.
+            values.push(("cookie", &[]));
+        }
+        values.extend(cookies.into_iter().map(|pair| ("cookie", pair)));
+        values
+    }
+
+    fn compares(&self, name: &str) -> bool {
+        let is_credential = self.credentials != Credentials::None && names_caller(name.as_bytes());
+        (is_credential || is_compared_by_default(name))
+            && !self.except.iter().any(|excepted| excepted == name)
+    }
+}
+
+impl Recipe {
+    /// The settings under which `request` is stored as a new key: these, with the default formats
+    /// and the `implied` headers.
+    #[must_use]
+    pub fn with_implied(&self, implied: Implied, request: &Parts<'_>) -> Self {
+        if self.body == BodyMode::Ignore {
+            return self.clone();
+        }
+        let preferred = self.with_default_formats().variants(request).into_iter().next();
+        Self { implied: Some(implied), ..preferred.unwrap_or_default() }
+    }
+
+    /// These settings, as if the rule had written the default of `normalize`.
+    #[must_use]
+    pub fn with_default_formats(&self) -> Self {
+        let mut recipe = Self { has_default_formats: false, ..self.clone() };
+        if self.has_default_formats && !self.normalize.contains(&Format::Multipart) {
+            recipe.normalize.push(Format::Multipart);
+            sort(&mut recipe.normalize);
+        }
+        recipe
+    }
+
+    /// Whether `headers` has a header or a cookie that is named like a credential. Any other cookie
+    /// can be a mere choice, such as `cookie:currency`.
+    #[must_use]
+    pub fn names_login(&self) -> bool {
+        self.headers.iter().any(|name| names_caller(name.to_ascii_lowercase().as_bytes()))
+    }
+
+    /// Whether `headers` has a cookie, or a header that identifies the caller.
+    #[must_use]
+    pub fn names_credential(&self) -> bool {
+        let is_credential =
+            |name: &String| name.starts_with("cookie:") || names_caller(name.as_bytes());
+        self.body != BodyMode::Ignore && self.headers.iter().any(is_credential)
+    }
+}
