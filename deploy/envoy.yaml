@@ -159,7 +159,7 @@ static_resources:
                       "rules": [
                         {
                           "name": "payments",
-                          "paths": [ "/payments" ],
+                          "match": { "path_prefix": "/payments" },
                           "execute": { "direct": true, "timeout_ms": 30000 },
                           "client": { "header": "x-client-id" }
                         }

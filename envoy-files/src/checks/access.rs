@@ -24,8 +24,9 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         case.config.rules.iter().partition(|rule| rule.is_for_events());
     let filters = case.guard.manager.node.path_of("http_filters");
     for rule in &others {
-        let is_choice = rule.key.is_session || rule.names_credential();
-        if !is_judged_elsewhere(case, rule) && !(is_choice && leaves_logins_to_service(rule)) {
+        let names_login = rule.key.is_session || rule.names_credential();
+        let relies_on_service = names_login && leaves_logins_to_service(rule);
+        if !is_judged_elsewhere(case, rule) && !relies_on_service {
             check_rule(case, rule, &filters, found);
         }
     }

@@ -117,7 +117,8 @@ fn key_removal<'a>(case: &Case<'a>, rule: &Rule, mutations: &[Node<'a>]) -> Opti
     // A script or a service can set the header again.
     let may_set =
         |filter: &Filter<'_>| matches!(filter.kind, "Lua" | "ExtAuthz" | "ExternalProcessor");
-    let has_other_source = key.body.is_some() || !key.forms.is_empty() || rule.keys().count() > 1;
+    let has_other_source =
+        key.body.is_some() || !key.forms.is_empty() || rule.keys().any(|other| other != key);
     if !key.required || has_other_source || case.guard.before().iter().any(may_set) {
         return None;
     }

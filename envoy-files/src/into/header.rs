@@ -8,7 +8,8 @@ use serde_json::Map;
 use super::plan::{Plan, Target};
 use super::request::IntoRequest;
 use crate::checks::{
-    EARLY, SET_BY, declared_proxy, headers_to_remove, is_removed_early, removal_of, removed_by_us,
+    EARLY, SET_BY, declared_proxy, headers_to_remove, is_always_removed, is_written_by_filter,
+    removal_of, removed_by_us,
 };
 use crate::edit::Change;
 use crate::lint::Lint;
@@ -20,11 +21,18 @@ pub(super) fn plan(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) 
     declare_proxy(target, proxy, plan);
 }
 
+/// The headers that name clients, and that a proxy may set. If a filter writes a header, a caller
+/// whom that filter skips could otherwise send it.
+fn headers_for_proxy<'t>(target: &'t Target<'_>) -> Vec<&'t str> {
+    let headers = target.config.rules.iter().flat_map(client_headers);
+    headers.filter(|header| !is_written_by_filter(&target.manager.filters, header)).collect()
+}
+
 /// Notes in the file which headers a `proxy` overwrites, so that `check` and later runs know it
 /// too. The trust in a header ends with the last rule that reads it.
 fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let chain = &target.manager.chain;
-    let headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();
+    let headers = headers_for_proxy(target);
 
     let entries = chain.entries(SET_BY).into_iter();
     let earlier: Map<_, _> =
@@ -74,7 +82,7 @@ fn remove_early(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let manager = target.manager;
     let rules = &target.config.rules;
     let has_proxy = |header: &str| {
-        rules.iter().flat_map(client_headers).any(|name| name == header)
+        headers_for_proxy(target).contains(&header)
             && (proxy.is_some() || declared_proxy(manager, header).is_some())
     };
     let list = manager.node.path_of(EARLY);
@@ -82,7 +90,7 @@ fn remove_early(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
 
     let mut missing: BTreeSet<&str> =
         rules.iter().flat_map(|rule| headers_to_remove(&manager.filters, rule)).collect();
-    missing.retain(|header| !has_proxy(header) && !is_removed_early(manager, header));
+    missing.retain(|header| !has_proxy(header) && !is_always_removed(manager, header));
     for header in &missing {
         // The removal comes first, because an extension of the user may set the header.
         let change = if extensions.is_empty() {

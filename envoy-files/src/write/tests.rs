@@ -101,10 +101,7 @@ fn fills_in_values() {
     insta::assert_snapshot!(changed(&text), @r#"
     address: { socket_address: { address: "::", port_value: 8443 } }
     code: { local: { filename: "/etc/envoy/latch \"key\".wasm" } } # CHANGE
-    "previous_namespace": "demo",
     "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN" },
-    "paths": [ "/payments" ],
-    "client": { "header": "x-client-id" }
     type: STRICT_DNS
     dns_lookup_family: V4_PREFERRED
     - endpoint: { address: { socket_address: { address: "latchkey.internal", port_value: 7071 } } }

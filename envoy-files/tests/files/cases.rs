@@ -51,6 +51,7 @@ const CASES: &[Case] = &[
     ("order-numbers-guessable", |it| it.rule(|rule| {
         (rule["once_per"], rule["ttl_s"]) = (json!("body:order"), json!(86_400));
         (rule["client"], rule["open_to_strangers"]) = (json!({ "fixed": "shop" }), json!(false));
+        rule["fingerprint"]["headers"] = json!(["x-client-id"]);
     })),
     ("order-is-session", |it| it.rule(|rule| (rule["once_per"], rule["ttl_s"]) = (json!("cookie:id"), json!(86_400)))),
     ("session-guessable", |it| {
@@ -409,7 +410,7 @@ const CASES: &[Case] = &[
     ("clients-may-collide", |it| {
         add_chain_with_another_acme(it);
         it.configure(|config| {
-            config["previous_namespace"] = config["namespace"].clone();
+            config["previous_namespace"] = json!("default");
             config["namespace"] = json!("partners");
         });
     }),
@@ -420,6 +421,7 @@ const CASES: &[Case] = &[
     ("client-unproven", |it| {
         *it.chain(0, "metadata.filter_metadata.latchkey.headers_set_by.x-client-id") = json!("nginx");
         *it.manager(0, "early_header_mutation_extensions") = json!([]);
+        it.filters(0).remove(0);
     }),
     ("routing-header-ignored", |it| {
         it.execute_attached();

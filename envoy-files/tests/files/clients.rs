@@ -320,7 +320,7 @@ fn a_declared_proxy_in_front_may_name_clients_in_one_header() {
 
 #[test]
 fn a_named_proxy_prevents_our_removal_and_takes_an_earlier_one_away() {
-    let old = with_open_route(api_keys("a", "alice"), &json!({ "prefix": "/" }));
+    let old = behind(on_request("h:headers():replace('x-user', name)"));
     let named = fitted(&old, &set_by("nginx", None));
     assert!(!named.0.to_string().contains(EARLY) && named.ids().contains(&"client-unproven"));
 
@@ -329,6 +329,20 @@ fn a_named_proxy_prevents_our_removal_and_takes_an_earlier_one_away() {
     let guarded = document("envoy.json", &format!("{:#}", named_later.0));
     let restored = latchkey_envoy_files::remove(&guarded, &[], None).unwrap();
     assert_eq!(restored.text, format!("{:#}", old.0));
+}
+
+#[test]
+fn neither_a_proxy_nor_a_weaker_protection_replaces_the_removal_of_a_filters_header() {
+    assert!(is_removed(&mut fitted(&behind(issuer("login")), &set_by("nginx", None))));
+
+    let mut internal = behind(issuer("login"));
+    *internal.manager(0, "route_config.internal_only_headers") = json!(["x-user"]);
+    assert!(is_removed(&mut fitted(&internal, &with_rules(BY_HEADER))));
+
+    let mut preflights = fitted(&behind(issuer("login")), &with_rules(BY_HEADER));
+    *preflights.manager(0, EARLY) = json!([]);
+    preflights.filters(0)[0]["typed_config"]["bypass_cors_preflight"] = json!(true);
+    assert!(preflights.ids().contains(&"client-forgeable"));
 }
 
 #[test]

@@ -117,7 +117,7 @@ fn a_platforms_default_retries_without_a_key_are_left_to_the_user() {
 }
 
 #[test]
-fn each_platform_removes_a_callers_own_name_unless_a_proxy_is_named() {
+fn each_platform_removes_a_name_that_a_token_sets_even_if_a_proxy_is_named() {
     let rules = r#"{ "rules": [ { "paths": ["/payments"], "client": { "header": "x-user" } } ] }"#;
     let claim =
         r#""claim_to_headers":[{"claim_name":"sub","header_name":"x-user"}],"payload_in_metadata""#;
@@ -135,11 +135,7 @@ fn each_platform_removes_a_callers_own_name_unless_a_proxy_is_named() {
             let printed = with(rules, &values);
             let manifests = json!(documents(&printed.stdout)).to_string();
             assert_eq!(printed.code, 0, "{form}: {}", printed.stderr);
-            assert_eq!(
-                manifests.contains(r#""mutations":[{"remove":"x-user"}]"#),
-                !is_named,
-                "{form}"
-            );
+            assert!(manifests.contains(r#""mutations":[{"remove":"x-user"}]"#), "{form}");
             assert_eq!(manifests.contains("headers_set_by"), is_named, "{form}");
         }
     }

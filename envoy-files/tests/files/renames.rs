@@ -239,7 +239,8 @@ fn a_script_that_loads_other_code_may_set_the_clients_header() {
         let code = format!("local login = {loader} function envoy_on_request(r) login(r) end");
         let mut envoy = with_filter("lua.v3.Lua", &json!({ "inline_code": code }), &Value::Null);
         envoy.rule(|rule| rule["client"] = json!({ "header": "x-login" }));
-        *envoy.manager(0, "route_config.internal_only_headers") = json!(["x-login"]);
+        *envoy.manager(0, "early_header_mutation_extensions.0.typed_config.mutations") =
+            json!([{ "remove": "x-login" }]);
 
         assert_eq!(envoy.ids(), [""; 0], "{loader}");
         assert!(

@@ -162,11 +162,8 @@ fn a_route_that_undoes_the_filters_headers_is_an_error_in_attached_mode() {
 }
 
 #[test]
-fn a_listener_that_was_set_up_by_hand_gets_the_time_for_a_longer_wait() {
+fn a_listener_that_was_set_up_by_hand_needs_the_time_for_the_default_wait() {
     let mut file = Bootstrap::new();
-    file.rule(|rule| rule["on_conflict"] = json!({ "wait": { "timeout_ms": 30_000 } }));
     *file.manager(0, "stream_idle_timeout") = json!("33s");
-    let order = OrderFlags { timeout_ms: Some(32_000), ..OrderFlags::default() };
-    let mut new = fitted(&file, &IntoRequest { order, ..IntoRequest::default() });
-    assert_eq!((wait_ms(&mut new), new.ids()), (Some(37_000), Vec::new()));
+    assert!(file.ids().contains(&"outer-timeout-too-short"));
 }

@@ -74,7 +74,8 @@ mod tests {
     fn previous_namespace(example: &str, fields: &str) -> Value {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join(EXAMPLE_FILE), example).unwrap();
-        let text = format!(r#"{{ {fields} "rules": [{{ "client": {{ "fixed": "you" }} }}] }}"#);
+        let rule = r#"{ "paths": ["/"], "client": { "fixed": "you" } }"#;
+        let text = format!(r#"{{ {fields} "rules": [{rule}] }}"#);
         let rules = with_old_keys(Document { name: "rules.json".to_owned(), text }, folder.path());
         serde_json::from_str::<Value>(&rules.text).unwrap()["previous_namespace"].take()
     }

@@ -25,7 +25,7 @@ const MUTATION: &str = "type.googleapis.com/envoy.extensions.http.early_header_m
 /// Reports if a caller's own `header` can reach Latchkey.
 pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Findings) {
     let manager = case.guard.manager;
-    if is_removed_early(manager, header) || is_always_overwritten(case, rule, header) {
+    if is_always_removed(manager, header) || is_always_overwritten(case, rule, header) {
         return;
     }
 
@@ -156,7 +156,7 @@ fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
 }
 
 /// Whether one of `filters` writes the header, so that honest clients do not send it.
-pub(super) fn is_written_by_filter(filters: &[Filter<'_>], header: &str) -> bool {
+pub(crate) fn is_written_by_filter(filters: &[Filter<'_>], header: &str) -> bool {
     let is_header = |name: Option<&str>| name.is_some_and(|name| name.eq_ignore_ascii_case(header));
     let writes = |filter: &Filter<'_>| {
         filter.config().is_some_and(|config| match filter.kind {
@@ -193,22 +193,30 @@ fn is_credential(filters: &[Filter<'_>], header: &str) -> bool {
     header == "authorization" || filters.iter().filter_map(Filter::config).any(reads)
 }
 
-/// Whether the connection manager removes `header` from incoming requests, before any filter runs.
+/// Whether the connection manager removes `header` from every request, before any filter runs.
+pub(crate) fn is_always_removed(manager: &Manager<'_>, header: &str) -> bool {
+    manager.node.items(EARLY).iter().any(|extension| removes(extension, header))
+}
+
+/// Whether the connection manager removes `header` at least from external requests.
 pub(crate) fn is_removed_early(manager: &Manager<'_>, header: &str) -> bool {
-    is_removed_by(manager, &manager.node.items(EARLY), header)
+    is_always_removed(manager, header) || is_internal_only(manager, header)
 }
 
 /// [`is_removed_early`], without the removals that `envoy-config` has written.
 pub(super) fn is_removed_by_user(manager: &Manager<'_>, header: &str) -> bool {
-    let mut extensions = manager.node.items(EARLY);
-    extensions.retain(|extension| removed_by_us(extension).is_none());
-    is_removed_by(manager, &extensions, header)
+    let is_users = |extension: &Node<'_>| removed_by_us(extension).is_none();
+    let mut extensions = manager.node.items(EARLY).into_iter().filter(is_users);
+    extensions.any(|extension| removes(&extension, header)) || is_internal_only(manager, header)
 }
 
-fn is_removed_by<'a>(manager: &Manager<'a>, extensions: &[Node<'a>], header: &str) -> bool {
-    let mutations =
-        extensions.iter().flat_map(|extension| extension.items("typed_config.mutations"));
-    let mut removed: Vec<_> = mutations.filter_map(|mutation| mutation.text("remove")).collect();
-    removed.extend(manager.node.texts("route_config.internal_only_headers"));
-    removed.iter().any(|name| name.eq_ignore_ascii_case(header))
+fn is_internal_only(manager: &Manager<'_>, header: &str) -> bool {
+    let names = manager.node.texts("route_config.internal_only_headers");
+    names.iter().any(|name| name.eq_ignore_ascii_case(header))
+}
+
+fn removes(extension: &Node<'_>, header: &str) -> bool {
+    let mutations = extension.items("typed_config.mutations");
+    let mut names = mutations.iter().filter_map(|mutation| mutation.text("remove"));
+    names.any(|name| name.eq_ignore_ascii_case(header))
 }

@@ -17,7 +17,8 @@ mod tokens;
 use latchkey_core::config::{ClientName, Rule};
 
 pub(crate) use self::incoming::{
-    EARLY, headers_to_remove, is_removed_early, removal_of, removed_by_us,
+    EARLY, headers_to_remove, is_always_removed, is_removed_early, is_written_by_filter,
+    removal_of, removed_by_us,
 };
 pub(crate) use self::opaque::{collect, computes_names, names};
 use self::proxy::proxy_that_sets;
@@ -127,7 +128,10 @@ fn check_public_keys(case: &Case<'_>, found: &mut Findings) {
 
 /// Reports unless the header `name`, which names the rule's clients, is proven safe.
 fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
-    if let Some(proxy) = proxy_that_sets(case.guard.manager, name) {
+    // A proxy does not count for a header that a filter writes too: its incoming value is untrusted.
+    if !is_written_by_filter(case.guard.before(), name)
+        && let Some(proxy) = proxy_that_sets(case.guard.manager, name)
+    {
         return proxy::remind(case, name, &proxy, found);
     }
 

@@ -53,6 +53,11 @@ pub(super) fn jwt_overwrites(
     header: &str,
 ) -> bool {
     let Some(config) = filter.config() else { return false };
+    // A preflight skips the filter, and can name a guarded method in `X-HTTP-Method-Override`.
+    if config.is_true("bypass_cors_preflight") {
+        return false;
+    }
+
     let required = required_by_route(&config, filter, route)
         .unwrap_or_else(|| jwt_required_at(&config, rule, None));
     let providers = config.entries("providers");

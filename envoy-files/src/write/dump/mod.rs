@@ -28,7 +28,7 @@ use self::scope::Scope;
 use super::platform::{Platform, Stage};
 use super::site::{Running, Site};
 use super::surroundings::first_execute_cluster;
-use crate::checks::{headers_to_remove, is_removed_early};
+use crate::checks::{headers_to_remove, is_removed_early, is_written_by_filter};
 use crate::read::Gateway;
 use crate::rules::{execute_cluster, is_direct};
 use crate::{Document, Findings, InputError};
@@ -136,7 +136,9 @@ fn removed_headers(question: &Question<'_>, scope: &Scope<'_>) -> BTreeSet<Strin
         let still_read = old_rules().flat_map(|rule| headers_to_remove(&manager.filters, rule));
         headers.extend(still_read.filter(|header| is_removed_early(manager, header)));
     }
-    headers.retain(|header| !question.headers_set_by.contains_key(*header));
+    let has_writer =
+        |header: &str| scope.managers.iter().any(|it| is_written_by_filter(&it.filters, header));
+    headers.retain(|header| !question.headers_set_by.contains_key(*header) || has_writer(header));
     headers.into_iter().map(str::to_owned).collect()
 }
 

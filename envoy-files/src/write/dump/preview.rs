@@ -32,13 +32,15 @@ const FIXED: [Lint; 6] = [
 ];
 
 /// Warnings and notes that no part of the manifests can fix.
-const SHOWN: [Lint; 9] = [
+const SHOWN: [Lint; 11] = [
     Lint::AttachedTimeoutMissing,
     Lint::AuthenticationMissing,
     Lint::ClientMayBeGateway,
     Lint::ClientUnproven,
+    Lint::ClientsAreOne,
     Lint::ClientsMayCollide,
     Lint::ClusterUpdateCuts,
+    Lint::NotJudged,
     Lint::ProxyContinue,
     Lint::RoutingHeaderIgnored,
     Lint::ScriptMayChangePath,

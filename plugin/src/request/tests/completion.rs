@@ -98,7 +98,7 @@ fn a_claim_has_a_fingerprint_for_each_secret_with_the_preferred_secret_first() {
     let candidates = &guarded.claim.candidates;
     let secrets: Vec<_> =
         candidates.iter().map(|candidate| candidate.fingerprint.secret.as_str()).collect();
-    assert_eq!(secrets, ["new", "old", "new", "old"], "the last two find old keys");
+    assert_eq!(secrets, ["new", "old"].repeat(3), "the other variants find earlier keys");
     assert_ne!(candidates[0].derived_key, candidates[1].derived_key);
 }
 
@@ -226,7 +226,7 @@ fn a_claim_lists_the_rules_previous_fingerprints_after_the_current_ones() {
     };
     let before = of(&plain, b"{\"a\":1,\"b\":2}");
     let after = of(&changed, b"{\"a\":1,\"b\":2}");
-    assert_eq!(after.len(), 8);
+    assert_eq!(after.len(), 12);
     assert!(before.iter().all(|it| after[2..].contains(it)), "what was made before is recognised");
     assert_eq!(after[0], of(&changed, b"{\"b\":2,\"a\":1}")[0]);
 }
