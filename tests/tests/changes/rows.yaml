@@ -93,7 +93,7 @@
   rows:
     same client in another header: { new: { client: { header: x-same } } }
     same client in a claim: { both: { envoy: { jwt: true } }, new: { client: { header: null, jwt_claim: sub, jwt_payload: verified } } }
-    same client fixed: { new: { client: { header: null, fixed: acme } } }
+    same client fixed: { new: { client: { header: null, fixed: acme } }, newer: rule-changed }
     same key in the body: { new: { key: { body: id } } }
     opaque with bare keys: { new: { key: { syntax: opaque } } }
     strict with quoted keys: { both: &quoted { request: { headers: { idempotency-key: '"KEY"' } } }, new: { key: { syntax: strict } }, check: [keys-refused] }

@@ -244,6 +244,7 @@ def listens(port):
 def questions(api):
     asked = {"before": "question", "after": "question"}
     api.follow("statuses", 200, "result", "declined", **asked)
+    api.follow("proxies", **asked)
     api.follow("shedding", before="question")
     api.answer_once(503)
     until("the retry after a 503 runs", lambda: api.pay("shed") == 201)
