@@ -213,7 +213,10 @@ macro_rules! on {
         #[tokio::test(flavor = "multi_thread")]
         async fn $store() {
             let (seed, seconds) = super::given($seed);
-            super::run(stringify!($store), seed, seconds, |_| ()).await.unwrap();
+            let store = stringify!($store);
+            let can_fail_over = matches!(store, "sentinel" | "cluster");
+            let change = if can_fail_over { crate::fleet::go_on_after_a_loss } else { |_: &mut _| () };
+            super::run(store, seed, seconds, change).await.unwrap();
         }
     )*};
 }

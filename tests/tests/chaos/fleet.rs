@@ -71,6 +71,13 @@ pub(crate) async fn stage(kind: StoreKind) -> anyhow::Result<Stage> {
     Ok(stage)
 }
 
+/// For a store that may lose data. By default, payments would stop until an operator has looked.
+pub(crate) fn go_on_after_a_loss(setup: &mut Setup) {
+    for rule in setup.filter["rules"].as_array_mut().into_iter().flatten() {
+        rule["on_store_loss"] = "continue".into();
+    }
+}
+
 impl Fleet {
     /// Clients pay in `books` from now on.
     pub(crate) async fn start(

@@ -9,7 +9,7 @@ use latchkey_tests::chaos::ChaosProxy;
 use latchkey_tests::stage::{StoreKind, counted};
 use latchkey_tests::wait::until;
 
-use crate::fleet::{Fleet, stage};
+use crate::fleet::{Fleet, go_on_after_a_loss, stage};
 use crate::split::{postgres_takes_keys, redis_takes_keys};
 
 /// One server keeps running through `moves`, and the other starts after it. Once the first has followed,
@@ -17,7 +17,8 @@ use crate::split::{postgres_takes_keys, redis_takes_keys};
 async fn pay_through(url: &str, moves: impl AsyncFnOnce()) -> anyhow::Result<()> {
     let holding = (&["/payments", "/direct"][..], 1);
     let mut fleet =
-        Fleet::start(stage(StoreKind::Sqlite).await?, [url; 2], holding, |_| ()).await?;
+        Fleet::start(stage(StoreKind::Sqlite).await?, [url; 2], holding, go_on_after_a_loss)
+            .await?;
     fleet.sides[1].server.end().await?;
     let began = Instant::now();
     moves().await;

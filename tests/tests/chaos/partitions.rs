@@ -8,7 +8,7 @@ use latchkey_harness::sizes::size;
 use latchkey_tests::stage::{StoreKind, counted};
 use latchkey_tests::wait::until;
 
-use crate::fleet::{Fleet, stage};
+use crate::fleet::{Fleet, go_on_after_a_loss, stage};
 use crate::sentinels::{DOWN_AFTER_MS, Sentinels, cut_off, named};
 use crate::split::{postgres_takes_keys, redis_takes_keys};
 
@@ -25,7 +25,8 @@ async fn pay_through(
 ) -> anyhow::Result<u64> {
     let holding = (&["/payments", "/direct"][..], 1);
     let mut fleet =
-        Fleet::start(stage(StoreKind::Sqlite).await?, [url; 2], holding, |_| ()).await?;
+        Fleet::start(stage(StoreKind::Sqlite).await?, [url; 2], holding, go_on_after_a_loss)
+            .await?;
     fleet.sides[1].server.end().await?;
     let has_warned = |fleet: &Fleet| anyhow::Ok(fleet.sides[0].server.log()?.contains(setting));
     ensure!(!is_set || !has_warned(&fleet)?, "a warning although {setting} is set");
