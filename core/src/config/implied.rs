@@ -2,7 +2,8 @@
 
 use super::{ClientName, ClientRule, KeyRule, MissingClient, Part, Rule};
 use crate::fingerprint::{
-    BodyMode, Credentials, Implied, Parts, Recipe, is_compared_by_default, names_caller,
+    BodyMode, Credentials, Implied, Parts, Recipe, is_compared_by_default, is_of_login,
+    names_caller,
 };
 
 /// The version of a rule under which a key may be stored, and the client's name under it.
@@ -35,10 +36,10 @@ impl ClientRule {
         is_anonymous || matches!(self.name, ClientName::Fixed(_))
     }
 
-    /// The header with the client's name, if fingerprints would take it for an account.
+    /// The header with the client's name, if fingerprints would take it for an account or a login.
     fn account_header(&self) -> Option<&String> {
         let ClientName::Header(name) = &self.name else { return None };
-        is_compared_by_default(name).then_some(name)
+        (is_compared_by_default(name) || is_of_login(name)).then_some(name)
     }
 }
 
@@ -61,18 +62,20 @@ impl KeyRule {
 }
 
 impl Rule {
-    /// Whether the rule's fingerprints have implied headers. An event is compared by its id, a
-    /// session has its own rules, and `"body": "ignore"` compares nothing.
+    /// Whether the rule's fingerprints have implied headers. An event is compared by its id, and a
+    /// session has its own rules.
     #[must_use]
     pub fn has_implied_headers(&self) -> bool {
-        let compares = self.fingerprints.first().is_some_and(|it| it.body != BodyMode::Ignore);
-        compares && !self.is_for_events() && !self.key.is_session
+        !self.is_for_events() && !self.key.is_session
     }
 
-    /// Whether `fingerprint.headers` has a credential.
+    /// Whether `fingerprint.headers` has a credential that counts.
     #[must_use]
     pub fn names_credential(&self) -> bool {
-        self.fingerprints.first().is_some_and(Recipe::names_credential)
+        self.fingerprints.first().is_some_and(|recipe| {
+            let compares_headers = recipe.body != BodyMode::Ignore || self.has_implied_headers();
+            compares_headers && recipe.names_credential()
+        })
     }
 
     /// Whether a renewed credential of `client` can make its retry another request.
@@ -122,8 +125,9 @@ impl Rule {
 
     /// The lists of headers that do not count for `owner`. A new key uses the first.
     ///
-    /// Say that `x-account` replaces `x-user` as the header that names clients. If it is new, stored
-    /// requests lack it. If clients have always sent it, their fingerprints have it.
+    /// Say that `x-account` replaces `x-user` as the header that names clients. If it is new,
+    /// requests that were stored under `x-user` lack it. If clients have always sent it, their
+    /// fingerprints have it. For the rule's current version, an absent header is always a value.
     fn exceptions(&self, owner: Owner<'_>) -> Vec<Vec<String>> {
         let key_headers = self.keys().flat_map(|key| &key.headers);
         let mut own: Vec<_> =
@@ -131,8 +135,9 @@ impl Rule {
         own.extend(owner.client.account_header().cloned());
 
         let mut all = own.clone();
-        let of_versions = self.clients().filter_map(ClientRule::account_header);
-        all.extend(of_versions.filter(|name| !own.contains(name)).cloned());
+        let newer = self.clients().take_while(|client| *client != owner.client);
+        let of_newer = newer.filter_map(ClientRule::account_header);
+        all.extend(of_newer.filter(|name| !own.contains(name)).cloned());
         if all == own { vec![own] } else { vec![own, all] }
     }
 }

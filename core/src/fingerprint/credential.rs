@@ -30,7 +30,8 @@ pub(crate) fn is_credential_name(name: &str) -> bool {
 }
 
 /// Whether the header `name` usually has a credential.
-pub(crate) fn is_credential_header(name: &str) -> bool {
+#[must_use]
+pub fn is_credential_header(name: &str) -> bool {
     // `Idempotency-Token` and `X-Idempotent-Token` have a key, and no credential.
     is_credential_name(name)
         || (ends_with_any(name, &CREDENTIAL_HEADERS) && !name.contains("idempoten"))

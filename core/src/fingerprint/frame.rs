@@ -40,7 +40,7 @@ impl Framed {
     pub fn digest(&self, authority: &[u8]) -> RequestDigest {
         let authority = if self.host == HostMode::Compare { authority } else { &[] };
         let mut hash = Sha256::new();
-        // Under `BodyMode::Ignore` there is no `host_at`, and all requests get the same digest.
+        // Without `host_at`, all requests get the same digest.
         if let Some(host_at) = self.host_at
             && let Some((before, after)) = self.bytes.split_at_checked(host_at)
         {
@@ -150,14 +150,9 @@ impl Recipe {
         HashedBody { version: VERSION_LARGE, content_type, bytes: digest.into() }
     }
 
-    /// Joins the compared parts of `request`. `body` is `None` if the settings compare nothing.
+    /// Joins the compared parts of `request`. `body` is `None` under [`BodyMode::Ignore`].
     fn frame(&self, request: &Parts<'_>, body: Option<&HashedBody<'_>>) -> Framed {
-        let host = self.host;
-        let Some(body) = body else {
-            let version = VERSION_IGNORE;
-            return Framed { version, bytes: Vec::new(), host, host_at: None, body_at: 0 };
-        };
-        let headers = self.compared_headers(request);
+        let Some(body) = body else { return self.frame_without_body(request) };
 
         // 256 bytes are a guess at the size of everything but the body.
         let mut bytes = Vec::with_capacity(body.bytes.len() + 256);
@@ -169,16 +164,26 @@ impl Recipe {
         push_framed(&mut bytes, &body.content_type);
         push_framed(&mut bytes, request.content_encoding);
 
-        push_framed(&mut bytes, &(headers.len() as u64).to_be_bytes());
-        for (name, value) in headers {
-            push_framed(&mut bytes, name.as_bytes());
-            push_framed(&mut bytes, value);
-        }
+        push_headers(&mut bytes, &self.compared_headers(request));
 
         let body_at = bytes.len();
         push_framed(&mut bytes, &body.bytes);
 
-        Framed { version: body.version, bytes, host, host_at, body_at }
+        Framed { version: body.version, bytes, host: self.host, host_at, body_at }
+    }
+
+    /// Under [`BodyMode::Ignore`], the key's scope has the URL, so only headers are left to compare.
+    /// Settings without implied headers, as for events, compare nothing.
+    fn frame_without_body(&self, request: &Parts<'_>) -> Framed {
+        let mut bytes = Vec::new();
+        let mut host_at = None;
+        if self.implied.is_some() {
+            bytes.push(VERSION_IGNORE as u8);
+            host_at = Some(bytes.len());
+            push_headers(&mut bytes, &self.compared_headers(request));
+        }
+        let body_at = bytes.len();
+        Framed { version: VERSION_IGNORE, bytes, host: HostMode::Ignore, host_at, body_at }
     }
 
     /// Each value of the request's headers and cookies that are compared, with its name as the
@@ -208,6 +213,15 @@ impl Recipe {
             compared.extend(implied.values(request.headers));
         }
         compared
+    }
+}
+
+/// Appends the number of `headers`, and then each name and value.
+fn push_headers(bytes: &mut Vec<u8>, headers: &[(&str, &[u8])]) {
+    push_framed(bytes, &(headers.len() as u64).to_be_bytes());
+    for (name, value) in headers {
+        push_framed(bytes, name.as_bytes());
+        push_framed(bytes, value);
     }
 }
 

@@ -6,10 +6,10 @@
 
 use latchkey_basics::sort::{sort, sort_by};
 
-use super::{BodyMode, Format, Parts, Recipe, names_caller};
+use super::{Format, Parts, Recipe, names_caller};
 
 /// How the names of headers that choose an account end. `-id` may follow.
-const ACCOUNT_WORDS: [&str; 11] = [
+const ACCOUNT_WORDS: [&str; 13] = [
     "sudo",
     "account",
     "tenant",
@@ -18,10 +18,17 @@ const ACCOUNT_WORDS: [&str; 11] = [
     "org",
     "merchant",
     "workspace",
+    "project",
+    "auth-assertion",
     "on-behalf-of",
     "on_behalf_of",
     "stripe-context",
 ];
+
+/// How the names of headers end in which a login proxy says who calls, such as `X-Forwarded-User` or
+/// `Cf-Access-Jwt-Assertion`. `-id` may follow.
+const LOGIN_WORDS: [&str; 8] =
+    ["user", "username", "email", "principal", "auth", "assertion", "oidc-data", "oidc-identity"];
 
 /// Which of a request's credentials its retry must repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,9 +54,18 @@ pub struct Implied {
 /// Whether the header `name`, in lower case, is a precondition or chooses an account.
 #[must_use]
 pub fn is_compared_by_default(name: &str) -> bool {
+    ends_with_word(name, &ACCOUNT_WORDS) || name == "if" || name.starts_with("if-")
+}
+
+/// Whether a login proxy usually names the caller in the header `name`, in lower case.
+pub(crate) fn is_of_login(name: &str) -> bool {
+    // A browser sends `Sec-Fetch-User` with a click, and not with every retry.
+    ends_with_word(name, &LOGIN_WORDS) && !name.starts_with("sec-")
+}
+
+fn ends_with_word(name: &str, words: &[&str]) -> bool {
     let without_id = name.strip_suffix("id").map_or(name, |rest| rest.trim_end_matches(['-', '_']));
-    let chooses_account = ACCOUNT_WORDS.iter().any(|word| without_id.ends_with(word));
-    chooses_account || name == "if" || name.starts_with("if-")
+    words.iter().any(|word| without_id.ends_with(word))
 }
 
 impl Implied {
@@ -80,7 +96,8 @@ impl Implied {
     }
 
     fn compares(&self, name: &str) -> bool {
-        let is_credential = self.credentials != Credentials::None && names_caller(name.as_bytes());
+        let is_credential = self.credentials != Credentials::None
+            && (names_caller(name.as_bytes()) || is_of_login(name));
         (is_credential || is_compared_by_default(name))
             && !self.except.iter().any(|excepted| excepted == name)
     }
@@ -91,9 +108,6 @@ impl Recipe {
     /// and the `implied` headers.
     #[must_use]
     pub fn with_implied(&self, implied: Implied, request: &Parts<'_>) -> Self {
-        if self.body == BodyMode::Ignore {
-            return self.clone();
-        }
         let preferred = self.with_default_formats().variants(request).into_iter().next();
         Self { implied: Some(implied), ..preferred.unwrap_or_default() }
     }
@@ -121,6 +135,6 @@ impl Recipe {
     pub fn names_credential(&self) -> bool {
         let is_credential =
             |name: &String| name.starts_with("cookie:") || names_caller(name.as_bytes());
-        self.body != BodyMode::Ignore && self.headers.iter().any(is_credential)
+        self.headers.iter().any(is_credential)
     }
 }

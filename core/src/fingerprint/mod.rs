@@ -23,10 +23,11 @@ mod recipe;
 mod secret;
 
 pub(crate) use cookie::{cookie_pairs, cookie_values};
-pub use credential::names_caller;
-pub(crate) use credential::{is_credential_header, is_credential_name};
+pub(crate) use credential::is_credential_name;
+pub use credential::{is_credential_header, names_caller};
 pub use format::Format;
 pub use frame::Framed;
+pub(crate) use implied::is_of_login;
 pub use implied::{Credentials, Implied, is_compared_by_default};
 pub(crate) use json::steps_in;
 pub use query::without as query_without;
@@ -50,8 +51,7 @@ pub(crate) const VERSION_LARGE: u32 = 4;
 /// equals `1`.
 const VERSION_VALUES: u32 = 5;
 
-/// The fingerprint format version under [`BodyMode::Ignore`], where all requests have the same
-/// fingerprint.
+/// The fingerprint format version under [`BodyMode::Ignore`], where at most headers count.
 const VERSION_IGNORE: u32 = 6;
 
 /// From this size on, the bytes of a body are hashed with BLAKE3. In WebAssembly it is four times

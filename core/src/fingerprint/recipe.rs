@@ -19,8 +19,7 @@ pub enum BodyMode {
     Json,
     /// As `json`, but `1.0` is `1`, and parameters of the content type do not count.
     JsonValues,
-    /// Latchkey compares nothing, so all requests with one key count as the same. This needs
-    /// `key.scope: url`.
+    /// Only headers count, and for events nothing does. This needs `key.scope: url`.
     Ignore,
 }
 

@@ -5,7 +5,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 use siphasher::sip::SipHasher24;
 
-use super::{Candidate, Fingerprint, RequestDigest};
+use super::{Fingerprint, RequestDigest};
 use crate::hex;
 use crate::key::identity::{Identity, framed_digest};
 
@@ -45,15 +45,6 @@ impl Secret {
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
-    }
-
-    /// Computes a request's fingerprint and the upstream's idempotency key with this secret.
-    #[must_use]
-    pub fn candidate(&self, identity: &Identity, digest: &RequestDigest) -> Candidate {
-        let fingerprint = self.fingerprint_of(digest);
-        // `recipe` is the checksum of the fingerprint's settings. 0 means unknown: only the caller
-        // knows the settings.
-        Candidate { fingerprint, derived_key: self.derived_key(identity), recipe: 0 }
     }
 
     /// A request's fingerprint under this secret.

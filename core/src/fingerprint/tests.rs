@@ -150,30 +150,19 @@ fn the_fingerprint_ignores_excluded_query_parameters() {
 }
 
 #[test]
-fn a_changed_rule_recognises_fingerprints_made_with_its_previous_settings() {
-    let secret = Secret::new("a".into(), b"one");
-    let identity = Identity([7; 32]);
-    let before = secret.candidate(&identity, &digest(&BASE));
-    let now = [json(), Recipe::default()].map(|it| secret.candidate(&identity, &it.digest(&BASE)));
-    assert!(now.iter().any(|candidate| candidate.fingerprint == before.fingerprint));
-    assert!(now.iter().all(|candidate| candidate.derived_key == before.derived_key));
-}
-
-#[test]
 fn secrets_give_different_fingerprints_and_derived_keys() {
-    let identity = Identity([7; 32]);
-    let one = Secret::new("a".into(), b"one").candidate(&identity, &digest(&BASE));
-    let two = Secret::new("b".into(), b"two").candidate(&identity, &digest(&BASE));
-    assert_ne!(one.fingerprint.digest, two.fingerprint.digest);
-    assert_ne!(one.derived_key, two.derived_key);
-    let again = Secret::new("a".into(), b"one").candidate(&identity, &digest(&BASE));
-    assert_eq!(one, again);
+    let made = |secret: &[u8]| {
+        let secret = Secret::new("a".into(), secret);
+        (secret.fingerprint(&digest(&BASE)), secret.derived_key(&Identity([7; 32])))
+    };
+    assert_ne!(made(b"one").0, made(b"two").0);
+    assert_ne!(made(b"one").1, made(b"two").1);
+    assert_eq!(made(b"one"), made(b"one"));
 }
 
 #[test]
 fn the_derived_key_is_a_uuid_of_version_8() {
-    let key =
-        Secret::new("a".into(), b"one").candidate(&Identity([7; 32]), &digest(&BASE)).derived_key;
+    let key = Secret::new("a".into(), b"one").derived_key(&Identity([7; 32]));
     assert_eq!(key.len(), 36);
     assert_eq!(key.as_bytes()[14], b'8');
     assert!(b"89ab".contains(&key.as_bytes()[19]));
@@ -183,9 +172,10 @@ fn the_derived_key_is_a_uuid_of_version_8() {
 fn the_digests_of_existing_fingerprint_versions_never_change() {
     let made_of = |recipe: &Recipe, request: &Parts<'_>| {
         let digest = recipe.digest(request);
-        let made = Secret::new("a".into(), b"one").candidate(&Identity([7; 32]), &digest);
-        let print = made.fingerprint;
-        format!("{} {} {}", print.version, hex::encode(&print.digest), made.derived_key)
+        let secret = Secret::new("a".into(), b"one");
+        let print = secret.fingerprint_of(&digest);
+        let derived_key = secret.derived_key(&Identity([7; 32]));
+        format!("{} {} {derived_key}", print.version, hex::encode(&print.digest))
     };
     let made = |recipe: &Recipe| made_of(recipe, &BASE);
     insta::assert_snapshot!(

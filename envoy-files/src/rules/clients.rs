@@ -4,26 +4,11 @@
 //! name that changes hides a client's keys, and a shared name shares its keys.
 
 use latchkey_core::config::{ClientName, ClientRule, MissingClient, Rule};
+use latchkey_core::fingerprint::is_credential_header;
 
 use super::logins::OWN_LOGINS;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
-
-/// How the names of headers with credentials end, without `-` and `_`. A credential is a bad client
-/// name, because it changes when it is renewed.
-///
-/// The filter knows more such headers. Adding them here would fail `--strict` for files that pass.
-const CREDENTIALS: [&str; 9] = [
-    "authorization",
-    "cookie",
-    "apikey",
-    "accesskey",
-    "authkey",
-    "subscriptionkey",
-    "token",
-    "secret",
-    "password",
-];
 
 /// Headers that describe one request or its connection, and not its client.
 const OF_ONE_REQUEST: [&str; 4] = ["x-request-id", "traceparent", "x-forwarded-for", "x-real-ip"];
@@ -72,8 +57,7 @@ fn check_client(
 
 /// Why one client does not always send the same value in `header`, if that is known.
 fn how_it_changes(header: &str) -> Option<&'static str> {
-    let joined = header.replace(['-', '_'], "");
-    if CREDENTIALS.iter().any(|suffix| joined.ends_with(suffix)) {
+    if is_credential_header(header) {
         Some("changes with each new credential")
     } else if OF_ONE_REQUEST.contains(&header) {
         Some("a retry can have another value")

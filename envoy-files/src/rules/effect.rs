@@ -24,17 +24,23 @@ pub(super) fn check(
     };
 
     // A fingerprint (`recipe`) tells whether a retry equals the first request. With
-    // `BodyMode::Ignore`, the rule compares no part of it, and the key alone decides.
-    let compares = rule.recipes().iter().any(|recipe| recipe.body != BodyMode::Ignore);
+    // `BodyMode::Ignore`, only headers count, and for events the key alone decides.
+    let compares_headers = rule.has_implied_headers();
+    let compares =
+        compares_headers || rule.recipes().iter().any(|recipe| recipe.body != BodyMode::Ignore);
     if let Some(recipe) = rule.fingerprints.first().filter(|recipe| recipe.body == BodyMode::Ignore)
     {
         let remove = "remove it";
-        for (field, is_empty, instead) in [
-            ("headers", recipe.headers.is_empty(), "name the headers in `key.parts`"),
+        for (field, is_fine, instead) in [
+            (
+                "headers",
+                compares_headers || recipe.headers.is_empty(),
+                "name the headers in `key.parts`",
+            ),
             ("body_exclude", recipe.body_exclude.is_empty(), remove),
             ("normalize", recipe.normalize.is_empty(), remove),
         ] {
-            if !is_empty {
+            if !is_fine {
                 add(
                     &format!("fingerprint.{field}"),
                     "the key alone says what a request is",

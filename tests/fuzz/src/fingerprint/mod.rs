@@ -3,7 +3,6 @@
 mod value;
 
 use latchkey_core::fingerprint::{BodyMode, Parts, Recipe, RequestDigest, Secret};
-use latchkey_core::key::identity::Identity;
 use serde::de::IgnoredAny;
 
 use crate::bytes::Bytes;
@@ -131,11 +130,8 @@ fn requests(bytes: &mut Bytes<'_>) {
     let (first, second) = (digest(&recipe, &one), digest(&recipe, &other));
     let is_equal = counts(&one) == counts(&other);
     assert_eq!(first == second, is_equal, "what counts is equal: {is_equal}");
-    let identity = Identity([7; 32]);
-    let of =
-        |id: &str, digest| Secret::new(id.to_owned(), id.as_bytes()).candidate(&identity, digest);
+    let of = |id: &str, digest| Secret::new(id.to_owned(), id.as_bytes()).fingerprint(digest);
     assert_eq!(of("a", &first) == of("a", &second), is_equal);
-    assert_eq!(of("a", &first).derived_key, of("a", &second).derived_key, "it is of the key alone");
     assert_ne!(of("a", &first), of("b", &first), "secrets give different fingerprints");
 }
 

@@ -32,8 +32,9 @@ class Callers(Case):
         anonymous = FIXED | {"client": {"header": "x-client-id", "missing": "anonymous"}}
         for rule in (FIXED, anonymous):
             self.configure({"rules": [rule]}, filters=NO_LOGIN)
-            for name in ("authorization", "x-api-key", "x-auth-token", "cookie"):
+            for name in ("authorization", "x-api-key", "x-auth-token", "cookie", "x-user-id", "cf-access-jwt-assertion"):
                 self.is_compared(name)
+            self.is_ignored("sec-fetch-user")
             self.is_ignored("x-stainless-retry-count")
 
     def test_the_order_of_cookies_does_not_count(self):
@@ -59,10 +60,29 @@ class Callers(Case):
 
     def test_accounts_and_preconditions_count_for_a_named_client_but_credentials_do_not(self):
         self.configure({"rules": [NAMED]})
-        for name in ("sudo", "stripe-account", "x-tenant-id", "openai-organization", "if-match", "if-none-match"):
+        for name in ("sudo", "stripe-account", "x-tenant-id", "openai-project", "paypal-auth-assertion", "if-match", "if-none-match"):
             self.is_compared(name)
         self.is_ignored("cookie")
         self.is_ignored("x-api-key")
+
+    def test_a_rule_that_ignores_the_body_still_compares_the_caller(self):
+        rule = FIXED | {"key": {"scope": "url"}, "fingerprint": {"body": "ignore"}}
+        self.configure({"rules": [rule]}, filters=NO_LOGIN)
+        for name in ("authorization", "cookie", "sudo"):
+            self.is_compared(name)
+        self.runs("key", {"amount": 1})
+        self.replays("key", {"amount": 2})
+
+    def test_a_header_that_once_named_clients_is_compared_like_any_account(self):
+        self.configure({"rules": [NAMED | {"previous": [{"client": {"header": "x-account", "realm": "old"}}]}]})
+        self.is_compared("x-account")
+
+    def test_a_retry_may_have_the_header_that_has_named_clients_since(self):
+        self.configure({"rules": [FIXED]}, filters=NO_LOGIN)
+        self.runs("key")
+        named = FIXED | {"client": {"header": "x-user"}, "previous": [{"client": FIXED["client"]}]}
+        self.change({"rules": [named]}, filters=NO_LOGIN)
+        self.replays("key", headers={"x-user": "alice"})
 
     def test_an_event_is_a_retry_with_any_credential(self):
         self.configure({"rules": [FIXED | {"profile": "events"}]}, filters=NO_LOGIN)
