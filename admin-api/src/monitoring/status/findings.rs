@@ -294,14 +294,30 @@ impl Facts {
             requests => format!(": {} rejected", many(requests, "request")),
         };
 
+        // Gateways count the requests that a loss stops like those in an outage.
+        let has_loss = self.loss.is_some();
         if self.goes_on(|sums| sums.state_failures) {
-            let text = format!("Gateways keep losing Latchkey{rejected}");
-            let remedy =
-                "Check the servers, the store and the network. The gateways' logs say why.";
+            let (text, remedy) = if has_loss {
+                (
+                    "The loss or an outage keeps stopping requests",
+                    "If that goes on after you have acknowledged the loss, read the gateways' logs.",
+                )
+            } else {
+                (
+                    "Gateways keep losing Latchkey",
+                    "Check the servers, the store and the network. The gateways' logs say why.",
+                )
+            };
+            let text = format!("{text}{rejected}");
             return Some(urgent(line(FindingKind::Unavailable, text, "/gateways", remedy)));
         }
 
-        let text = format!("Latchkey was unavailable until {}{rejected}", clock(last_s));
+        let last = clock(last_s);
+        let text = if has_loss {
+            format!("The loss or an outage has stopped requests, last at {last}{rejected}")
+        } else {
+            format!("Latchkey was unavailable until {last}{rejected}")
+        };
         Some(Finding { times_s: vec![last_s], ..line(FindingKind::Unavailable, text, OUTAGES, "") })
     }
 

@@ -142,6 +142,29 @@ fn an_outage_of_latchkey_is_one_calm_line_with_its_time_unless_it_goes_on() {
 }
 
 #[test]
+fn requests_that_an_open_loss_stops_are_no_outage_that_is_over() {
+    let results = BTreeMap::from([("idempotency-state-unavailable".to_owned(), 10)]);
+    let evidence = recent(vec![(600, Sums { state_failures: 10, results, ..Sums::default() })]);
+    let outages = OutageList { outages: vec![Outage::default()], total: 1 };
+    let loss = StoreLoss { cause: String::new(), from_us: 0, until_us: 1, stops_by_default: true };
+    let status = Facts { evidence, outages, loss: Some(loss), ..calm() }.status();
+    assert_eq!(status.findings[0].kind, FindingKind::DataLoss);
+    assert_eq!(
+        texts(status.notes),
+        ["The loss or an outage has stopped requests, last at 00:10:00 UTC: 10 requests rejected"]
+    );
+}
+
+#[test]
+fn an_open_loss_that_keeps_stopping_requests_does_not_blame_the_network() {
+    let failures = |at_s| span(at_s, Sums { state_failures: 10, ..Sums::default() });
+    let evidence = recent([NOW_S - 40, NOW_S - 20, NOW_S].map(failures).into());
+    let loss = StoreLoss { cause: String::new(), from_us: 0, until_us: 1, stops_by_default: true };
+    let findings = Facts { evidence, loss: Some(loss), ..calm() }.status().findings;
+    assert!(texts(findings)[1].starts_with("The loss or an outage keeps stopping requests"));
+}
+
+#[test]
 fn requests_that_passed_in_an_outage_are_not_called_rejected() {
     let results = BTreeMap::from([("bypassed".to_owned(), 10)]);
     let evidence = recent(vec![(600, Sums { state_failures: 10, results, ..Sums::default() })]);
