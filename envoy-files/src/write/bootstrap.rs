@@ -9,12 +9,11 @@ use super::authentication::{Authentication, has_only_senders};
 use super::routes::Routing;
 use super::state::with_state;
 use super::surroundings::Surroundings;
-use super::template;
 use super::tls::{StateTls, UpstreamTls};
+use super::{provider, template};
 use crate::endpoint::{Endpoint, is_local};
 use crate::input::{Document, InputError};
 use crate::read::TOKEN;
-use crate::rules::fit_waits_to_timeouts;
 
 /// The values to fill in.
 #[derive(Clone, Debug)]
@@ -99,7 +98,10 @@ pub(super) fn render(
     variant: Variant,
 ) -> Result<String, InputError> {
     let Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys } = values;
-    let document = &fit_waits_to_timeouts(&document.config()?, document)?;
+    let document = &match upstream_tls {
+        Some(_) => provider::with_key_in_each_request(document)?,
+        None => document.clone(),
+    };
     let mut config = document.config()?;
     config.state.token_env.get_or_insert_with(|| TOKEN.to_owned());
     // The server wants a certificate or a token from other machines.

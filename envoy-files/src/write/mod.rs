@@ -15,6 +15,7 @@ mod manifests;
 pub(crate) mod parts;
 mod path_words;
 mod platform;
+mod provider;
 mod routes;
 mod site;
 mod state;

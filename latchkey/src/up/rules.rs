@@ -33,14 +33,7 @@ pub(super) fn chosen(arguments: &UpArguments) -> Result<Document> {
 
 /// The built-in rules for a service of the user's.
 pub(super) fn built_in(arguments: &UpArguments) -> Result<Document> {
-    let mut text = BUILT_IN.to_owned();
-    if arguments.upstream.as_ref().is_some_and(|upstream| upstream.is_https) {
-        // A payment provider needs its key also in a request without a body.
-        let key = r#""required": false, "upstream": "derived""#;
-        text = text.replacen(r#""required": false"#, key, 1);
-    }
-
-    let rules = Document { name: "rules.json".to_owned(), text };
+    let rules = Document { name: "rules.json".to_owned(), text: BUILT_IN.to_owned() };
     // The flags change the rule at index 0.
     Ok(arguments.order.flags(&arguments.path).add_to(&rules, 0)?)
 }

@@ -20,6 +20,7 @@ class Provider(http.server.BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("content-length", 0)))
         self.send_response(201)
         self.send_header("x-names", f"{self.sni} {self.headers['host']}")
+        self.send_header("x-has-key", str("idempotency-key" in self.headers))
         self.send_header("content-length", "0")
         self.end_headers()
 

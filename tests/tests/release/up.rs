@@ -183,6 +183,8 @@ async fn flags_guard_one_operation_of_a_provider_with_a_verified_certificate() -
     assert!(post("/orders/7/pay", "theme=dark; login=ada").await?.is_replayed());
     assert_eq!(post("/orders/7/pay", "login=eve").await?.status, 409);
     assert_eq!(provider.log()?.matches("POST /orders/7/pay ").count(), 1);
+    let empty = Request::post("/orders/8/pay").header("cookie", "login=ada");
+    assert_eq!(empty.send(gateway).await?.header("x-has-key"), Some("True"));
     Ok(())
 }
 
