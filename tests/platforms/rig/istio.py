@@ -85,9 +85,9 @@ class Mesh:
             pod.host.call(run, "iptables", *rule.split())
 
     def replace_server(self, is_in_mesh):
-        old, self.server = self.server, start_server(self.cluster, self.start_sidecar if is_in_mesh else None)
+        self.server.delete()
+        self.server = start_server(self.cluster, self.start_sidecar if is_in_mesh else None)
         self.add_endpoint(self.server)
-        old.delete()
 
 
 class Istio(Site):

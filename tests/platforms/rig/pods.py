@@ -50,7 +50,7 @@ class Pod:
         return cls(cluster, metadata["namespace"], metadata["name"][:40], workload["spec"]["template"], undeclared_ports)
 
     def start(self, name, image, entrypoint):
-        """`image` has the machine's file for each path in the container. Programs belong in /usr/local/bin."""
+        """`image` has the machine's file or folder for each path in the container. Programs belong in /usr/local/bin."""
         container, root = self.containers[name], self.folder / name
         for folder in ["etc", "tmp"]:
             (root / folder).mkdir(parents=True)
@@ -77,7 +77,8 @@ class Pod:
         script += [f"mkdir {it}; mount --rbind /{it} {it}" for it in SYSTEM if os.path.exists(f"/{it}")]
         script += ["mount -t tmpfs none dev/shm", "mount -t tmpfs none usr/local", "mkdir usr/local/bin"]
         for path, file in image.items():
-            script.append(f"mkdir -p .{Path(path).parent}; touch .{path}; mount --bind {shlex.quote(str(file))} .{path}")
+            create = "mkdir" if Path(file).is_dir() else "touch"
+            script.append(f"mkdir -p .{Path(path).parent}; {create} .{path}; mount --bind {shlex.quote(str(file))} .{path}")
         script.append('exec unshare --root=. "$@"')
         self.processes[name] = None
         self.write_names()

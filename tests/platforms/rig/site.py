@@ -48,7 +48,10 @@ def start_server(cluster, with_proxy=None):
             ],
         }]},
     })
-    pod.start("latchkey", {"/usr/local/bin/latchkey": program("PROGRAM")}, "latchkey")
+    # The store outlives its pod. With an empty one, the next server would notice the loss, and stop all payments.
+    store = cluster.folder / "store"
+    store.mkdir(exist_ok=True)
+    pod.start("latchkey", {"/usr/local/bin/latchkey": program("PROGRAM"), "/tmp/latchkey": store}, "latchkey")
     pod.wait_for(SERVER_PORT, "/readyz")
     if with_proxy:
         with_proxy(pod)
