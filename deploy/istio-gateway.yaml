@@ -170,14 +170,26 @@ spec:
                 end
                 return words
               end
+              -- The filter's call lacks the client's own value of these headers. `false` stands for a missing one.
+              local dropped = " connect-timeout-ms expect grpc-timeout proxy-authorization te transfer-encoding "
+              local function replaced(headers)
+                local found = { ["accept-encoding"] = false, ["content-length"] = false, ["idempotency-key"] = false, ["x-envoy-internal"] = false }
+                for name in pairs(headers) do
+                  if found[name] ~= nil or name:find("^x%-envoy%-") or dropped:find(" " .. name .. " ", 1, true) then
+                    found[name] = headers:get(name)
+                  end
+                end
+                return found
+              end
               function envoy_on_request(request)
                 local headers, stream = request:headers(), request:streamInfo()
                 headers:remove("latchkey-context")
                 local address = stream:downstreamRemoteAddress():gsub(":%d+$", ""):gsub("[%[%]]", "")
-                headers:replace("latchkey-context-address", address)
+                -- As in x-forwarded-for, a Unix socket counts as loopback.
+                headers:replace("latchkey-context-address", address:match("^[%x.:]+$") or "127.0.0.1")
                 local tls = stream:downstreamSslConnection()
                 local has_certificate = tls ~= nil and tls:peerCertificatePresented()
-                local context = { metadata = stream:dynamicMetadata(), has_certificate = has_certificate }
+                local context = { metadata = stream:dynamicMetadata(), has_certificate = has_certificate, headers = replaced(headers) }
                 headers:replace("latchkey-context", table.concat(write(context, {}), ","))
               end
   # Just before the router: authentication and authorisation come first.
@@ -302,6 +314,10 @@ spec:
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.http.original_ip_detection.custom_header.v3.CustomHeaderConfig
                   header_name: latchkey-context-address
+                  allow_extension_to_set_address_as_trusted: true
+              # The first listener has removed what an external client may not send. Doing that again would remove
+              # the `internal_only_headers` that your filters have set since.
+              internal_address_config: { cidr_ranges: [ { address_prefix: 0.0.0.0, prefix_len: 0 }, { address_prefix: "::", prefix_len: 0 } ] }
               http_filters:
               - name: latchkey_execute
                 typed_config:
@@ -319,6 +335,7 @@ spec:
                     response_mutations:
                     - append: { header: { key: x-latchkey-details, value: "%RESPONSE_CODE_DETAILS%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     - append: { header: { key: x-latchkey-attempts, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                    - append: { header: { key: x-latchkey-received, value: "%UPSTREAM_WIRE_BYTES_RECEIVED%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     # Only present after a redirect, which starts the count of attempts again.
                     - append: { header: { key: x-latchkey-redirected, value: "%REQ(X-ENVOY-ORIGINAL-URL):4%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
               # A route can set a header from what the first listener has verified, such as a JWT claim. If the value were
@@ -326,6 +343,7 @@ spec:
               - name: latchkey_context_restore
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+                  clear_route_cache: false
                   default_source_code:
                     inline_string: |
                       -- CHANGE: routes cannot see a client's certificate here. If no guarded route sets a header from it,
@@ -344,6 +362,12 @@ spec:
                         end
                         return fields
                       end
+                      local function swap(headers, values)
+                        for name, value in pairs(values) do
+                          values[name] = headers:get(name) or false
+                          if value then headers:replace(name, value) else headers:remove(name) end
+                        end
+                      end
                       local function restore(request)
                         local headers = request:headers()
                         local saved = assert(headers:get("latchkey-context"), "latchkey_context_save did not run")
@@ -356,9 +380,16 @@ spec:
                             request:streamInfo():dynamicMetadata():set(namespace, name, value)
                           end
                         end
-                        -- Envoy then chooses the route again, now with the metadata.
                         headers:remove("latchkey-context")
                         headers:remove("latchkey-context-address")
+                        -- Choose the route again, now with the metadata and the client's own headers. Then put the call's headers back.
+                        local own = context.headers or {}
+                        local is_internal = own["x-envoy-internal"] or false
+                        swap(headers, own)
+                        request:clearRouteCache()
+                        request:metadata()
+                        own["x-envoy-internal"] = is_internal
+                        swap(headers, own)
                       end
                       function envoy_on_request(request)
                         local is_restored, why = pcall(restore, request)

@@ -9,7 +9,7 @@ spec:
   template:
     metadata: { labels: { app.kubernetes.io/name: gateway } }
     spec:
-      # The longest drain. A WebSocket or an outage of the servers can use all of it.
+      # The longest drain. An outage of the servers, or a stream that skips the filter, can use all of it.
       # CHANGE if your rules need more: 70 s, plus execute.timeout_ms (30 s), plus execute.listen_ms (300 s).
       terminationGracePeriodSeconds: 400
       automountServiceAccountToken: false
@@ -125,16 +125,23 @@ spec:
                 }
                 read_gauges() {
                   sleep 1
-                  # One request to the admin endpoint is our own.
-                  gauges=$(admin 'GET /stats?filter=latchkey_executions|latchkey_workers_reporting|downstream_.._active' |
-                    grep -vx 'http.admin.downstream_rq_active: 1')
+                  gauges=$(admin 'GET /stats?filter=latchkey_executions|safe_requests|latchkey_workers_reporting|downstream_.._active')
                 }
                 has_work() {
                   # If a stats_matcher hides a gauge, assume that requests run.
-                  for name in downstream_rq_active latchkey_executions_{in_flight,listening} latchkey_workers_reporting; do
-                    grep -q "$name: " <<<"$gauges" || return 0
+                  for name in latchkey_executions_{in_flight,listening} latchkey_unsafe_requests latchkey_workers_reporting; do
+                    grep -qx "wasmcustom.$name: 0" <<<"$gauges" || return 0
                   done
-                  grep -qE '(downstream_rq_active|^wasmcustom\..*): [1-9]' <<<"$gauges"
+                  grep -q '^http\.admin\.downstream_rq_active: ' <<<"$gauges" || return 0
+                  # Each other request counts too, unless the filter knows that it changes nothing. One is our own.
+                  local others=-1
+                  while read -r name value; do
+                    case $name in
+                      *.downstream_rq_active:) others=$((others + value)) ;;
+                      *.latchkey_safe_requests:) others=$((others - value)) ;;
+                    esac
+                  done <<<"$gauges"
+                  ((others > 0))
                 }
                 has_connections() {
                   grep -vE '^listener\.(admin\.|pod_metrics\.|envoy_internal_)' <<<"$gauges" | grep -q '^listener\..*cx_active: [1-9]'
@@ -148,7 +155,7 @@ spec:
                   if has_work || has_connections; then quiet=0; else quiet=$((quiet + 1)); fi
                 done
 
-                # Refuse new connections. Wait for all requests, late answers and the filter's reports.
+                # Refuse new connections. Wait for requests that can change something, late answers and the filter's reports.
                 admin 'POST /drain_listeners'
                 for ((quiet = 0; quiet < 2; )); do
                   read_gauges

@@ -408,7 +408,7 @@ lints! {
         "Envoy ends the filter's calls when CDS replaces one of Latchkey's own clusters. For the \
          internal listener's cluster, each running request then leaves a stuck key."
         => "Keep these clusters [in the bootstrap](control-plane.md).";
-    ClusterSkipsFilters = ("cluster-skips-filters", Warning):
+    ClusterSkipsFilters = ("cluster-skips-filters", Error):
         "A detached attempt goes through the internal listener. It skips filters that only the \
          outer listener has."
         => "Put the other filter before Latchkey, or run `latchkey envoy-config --into envoy.yaml` \
@@ -559,13 +559,13 @@ lints! {
         "Envoy retries only what did not reach the service. Nothing runs twice, unless \
          HAProxy refuses an HTTP/2 stream that it has passed on."
         => "You do not need to change anything.";
-    RefusedStreamTrusted = ("refused-stream-trusted", Note):
-        "A refused HTTP/2 stream counts as not sent, so its request runs again. HAProxy also \
-         refuses a stream after it has passed the request on, if your service then dies. That \
-         request can run twice."
-        => "If the cluster leads to HAProxy, [call it over \
-         HTTP/1.1](guarantees.md#haproxy-and-http2). Otherwise you do not need to change \
-         anything.";
+    RefusedStreamUnknown = ("refused-stream-unknown", Warning):
+        "A host that restarts gracefully refuses some HTTP/2 streams before it reads them. HAProxy \
+         also refuses a stream after it has passed the request on. Only an internal listener can \
+         tell the two apart. Without one, each refused stream leaves a stuck key."
+        => "Run `latchkey envoy-config --into envoy.yaml`, which adds that listener. Under Envoy \
+            Gateway or Istio, print and apply both stages again. For an attached or direct rule, \
+            let the cluster use HTTP/1.1.";
     InnerFilterRunsAgain = ("inner-filter-runs-again", Warning):
         "After a failed connection, Latchkey calls again, and each call passes the internal \
          listener's filters. It cannot see whether such a filter has already had an effect."

@@ -176,8 +176,8 @@ pub enum OperatorCommand {
     /// Let an Envoy finish its requests before you stop it
     ///
     /// Envoy first fails its health check, and goes on serving for up to a minute while its clients
-    /// leave. Then it refuses new connections. The command waits for all requests, also observed ones
-    /// and those without a key, for late answers, and until a server has the filter's reports.
+    /// leave. Then it refuses new connections. The command waits for each request that can change
+    /// something, also one without a key, for late answers, and until a server has the filter's reports.
     #[command(after_long_help = drain::HELP)]
     Drain(drain::DrainArguments),
 }

@@ -69,6 +69,12 @@ pub const EXECUTIONS_IN_FLIGHT: &str = "latchkey_executions_in_flight";
 /// The gauge of requests that have timed out, and only wait for the upstream's late response.
 pub const EXECUTIONS_LISTENING: &str = "latchkey_executions_listening";
 
+/// The gauge of open requests that change nothing, such as a GET without a rule.
+pub const SAFE_REQUESTS: &str = "latchkey_safe_requests";
+
+/// The gauge of open requests that can change something, whether or not a rule guards them.
+pub const UNSAFE_REQUESTS: &str = "latchkey_unsafe_requests";
+
 /// The gauge of workers that have observations or counts which no server has taken yet.
 pub const WORKERS_REPORTING: &str = "latchkey_workers_reporting";
 
@@ -192,6 +198,8 @@ mod tests {
         names.extend([
             EXECUTIONS_IN_FLIGHT,
             EXECUTIONS_LISTENING,
+            SAFE_REQUESTS,
+            UNSAFE_REQUESTS,
             WORKERS_REPORTING,
             STATE_REACHED_AT,
             REJECTED_CONFIGURATION,

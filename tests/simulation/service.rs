@@ -65,7 +65,11 @@ impl World {
             && self.chance(self.plan.faults.gone_hosts)
         {
             self.ledger.attempts[attempt].booking = Booking::Nothing;
-            let refusal = ServiceEvent::Respond { attempt, response: Upstream::unreachable() };
+            // Only an internal listener can tell that a refused stream was not sent.
+            let is_goaway = self.plan.manner == Manner::Cluster && attempt.is_multiple_of(2);
+            let response =
+                if is_goaway { Upstream::refused_stream(false) } else { Upstream::unreachable() };
+            let refusal = ServiceEvent::Respond { attempt, response };
             let connect_max_us = one_of(&mut self.random, [MS, MS, 10 * SECOND]);
             return self.within(connect_max_us, Event::Service(refusal));
         }
@@ -246,6 +250,9 @@ impl World {
             2 if self.ledger.attempts.len().is_multiple_of(3) => {
                 let refusal = Upstream { executed: true, ..Upstream::unreachable() };
                 Work(either, refusal.with("idempotency-outcome", b"ambiguous"))
+            }
+            2 if self.ledger.attempts.len().is_multiple_of(2) => {
+                Work(either, Upstream::refused_stream(true))
             }
             2 => Work(either, Upstream::terminated()),
             3 if self.plan.event_streams => Work(either, Upstream::broken_stream()),

@@ -8,8 +8,9 @@ use crate::read::Gateway;
 
 /// The calls of `latchkey/src/drain/`, each with an example of its query, because Envoy compares
 /// the query too.
-const DRAIN_CALLS: [&str; 7] = [
-    "/config_dump?mask=bootstrap.stats_config",
+const DRAIN_CALLS: [&str; 8] = [
+    "/config_dump?resource=static_listeners",
+    "/config_dump?resource=dynamic_listeners",
     "/healthcheck/fail",
     "/drain_listeners?graceful&skip_exit",
     "/drain_listeners",

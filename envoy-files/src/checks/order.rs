@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
-use crate::read::{Filter, Manager, Route, is_generated};
+use crate::read::{Filter, Manager, Route, is_generated, may_use_http2};
 
 /// Types of authentication and authorisation filters.
 const AUTHENTICATION: [&str; 6] =
@@ -185,6 +185,7 @@ fn is_like_direct<'a>(case: &Case<'a>, rule: &Rule, inner: &Manager<'a>) -> bool
         && !observes
         && !is_shared
         && inside.is_some_and(|name| !case.gateway.can_replace(name))
+        && !inside.and_then(|name| case.gateway.cluster(name)).is_some_and(may_use_http2)
         && inside == only_cluster(&case.routes(rule))
 }
 
@@ -216,7 +217,15 @@ fn check_through_listener(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
         let after =
             case.after(rule).filter(|filter| !is_authentication(filter) && !is_cors(filter));
         for filter in after {
-            if inner.filters.iter().any(|own| own.kind == filter.kind) {
+            // All scripts have one type, and often one name, so only their settings tell them apart.
+            let runs_code = matches!(filter.kind, "Lua" | "Wasm");
+            let settings = |of: &Filter<'_>| of.config().map(|config| config.value().clone());
+            let is_like = |own: &Filter<'_>| {
+                own.kind == filter.kind
+                    && !own.name().starts_with("latchkey_")
+                    && (!runs_code || settings(own) == settings(filter))
+            };
+            if inner.filters.iter().any(is_like) {
                 continue;
             }
             let name = filter.name();

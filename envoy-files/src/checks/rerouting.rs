@@ -12,6 +12,7 @@ use latchkey_core::request::headers::{NOT_ENCODED, RETRY_CONTROLS, SENT_ONCE, is
 use super::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::{Changes, Filter, Input, RULE, Route};
+use crate::rules::is_direct;
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let routes = case.gateway.all_routes(case.guard.manager).unwrap_or_default();
@@ -125,7 +126,8 @@ fn by_latchkey(
         || (name == ours::KEY && node.get("present_match").is_none() && has_value(node));
 
     let takes_route = |rule: &Rule| {
-        rule.execute == Execute::Attached
+        // A direct rule leaves a route without a cluster to the router too.
+        (rule.execute == Execute::Attached || (is_direct(rule) && !route.forwards()))
             && case
                 .routes(rule)
                 .iter()

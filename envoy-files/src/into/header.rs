@@ -41,6 +41,14 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     declared.retain(|name, _| headers.contains(&name.as_str()));
 
     if let Some(proxy) = proxy {
+        let all = target.config.rules.iter().flat_map(client_headers);
+        for header in all.filter(|header| !headers.contains(header)) {
+            plan.explain(format!(
+                "`--client-header-set-by` does not apply to `{header}`, because a filter writes \
+                 it. A caller whom that filter skips could otherwise send it."
+            ));
+        }
+
         let new =
             headers.iter().find(|header| declared.get(**header).is_none_or(|old| old != proxy));
         if let Some(header) = new

@@ -7,7 +7,7 @@
 //! already has. `plan.gains` lists what the edits improve, for `latchkey check`.
 
 use latchkey_core::config::{
-    EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, UnkeyedRetries,
+    EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, UnkeyedRetries, UpstreamKey,
 };
 use serde_json::{Value, json};
 
@@ -21,8 +21,8 @@ use super::{
 use crate::checks::Retries;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
-use crate::lint::RESTART;
-use crate::read::{Guard, Route};
+use crate::lint::{Lint, RESTART};
+use crate::read::{Guard, Route, may_use_http2};
 use crate::rules::{execute_cluster, fit_waits_to_timeouts, is_direct};
 
 /// The value of a route's `timeout` that turns it off.
@@ -174,9 +174,18 @@ fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
         obstacle.refuse(target, plan);
     }
 
-    if plan.inner.iter().all(|planned| planned.name != name) {
-        let discovered_in = target.discovered_in().map(str::to_owned);
-        plan.inner.push(InternalListener { name, value, cluster, discovered_in });
+    match plan.inner.iter().find(|planned| planned.name == name) {
+        None => {
+            let discovered_in = target.discovered_in().map(str::to_owned);
+            plan.inner.push(InternalListener { name, value, cluster, discovered_in });
+        }
+        Some(planned) if planned.value == value => {}
+        Some(_) => {
+            let what = "another filter chain has the same listener, name and match, so their \
+                        guarded requests could be mixed up";
+            let place = target.place(target.manager.chain.path());
+            plan.refuse(Lint::CannotBeAdded, place, what, "a `name` of its own for each");
+        }
     }
 }
 
@@ -201,6 +210,18 @@ fn final_rules(
             changes.push(Change::set(format!("rules[{index}].unkeyed_retries"), "keep"));
         } else if let Some(choice) = retries.choice_for(rule) {
             plan.explain(choice);
+        }
+
+        // For a provider, `envoy-config` has written `derived`, which the user's rules then lack.
+        let had_key_without_body = old_rules.iter().any(|old| {
+            old.name == rule.name && old.key.upstream_without_body == UpstreamKey::Derived
+        });
+        let mut clusters = routes.iter().flat_map(|route| target.gateway.clusters_of(route));
+        if had_key_without_body
+            && rule.key.upstream_without_body != rule.key.upstream
+            && clusters.any(|cluster| cluster.get("transport_socket").is_some())
+        {
+            changes.push(Change::set(format!("rules[{index}].key.upstream"), "derived"));
         }
     }
 
@@ -310,7 +331,11 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
     // A later route may need the listener, whose cluster would then need a restart.
     let can_change = target.rds().is_some() || target.discovered_in().is_some();
     let stays_direct = direct::is_chosen(target, rule, request) || target.reloads_direct(rule);
-    let prefers_listener = (can_change || inner::is_monitored(target, reach)) && !stays_direct;
+    // Only the listener can tell whether a refused HTTP/2 stream was sent.
+    let has_http2 =
+        reach.all().flat_map(|route| target.gateway.clusters_of(route)).any(may_use_http2);
+    let gains_by_listener = can_change || has_http2 || inner::is_monitored(target, reach);
+    let prefers_listener = gains_by_listener && !stays_direct;
 
     if direct::needs_listener(target, reach) || may_be_cut || prefers_listener {
         Mode::Inner
@@ -319,8 +344,8 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
     }
 }
 
-/// The manager's internal listener, if a rule needs one. Managers with the same routes share one,
-/// so that they can also go on sharing their filters through an anchor.
+/// The manager's internal listener, if a rule needs one. Static managers with the same routes share
+/// one, so that they can also go on sharing their filters through an anchor.
 fn listener(
     target: &Target<'_>,
     modes: &[Mode],
@@ -328,9 +353,10 @@ fn listener(
     kept: &[String],
     plan: &Plan,
 ) -> Result<Option<Listener>, InputError> {
-    let mut in_same_list = plan.inner.iter().collect::<Vec<_>>();
-    in_same_list.retain(|other| other.discovered_in.as_deref() == target.discovered_in());
-    for other in in_same_list {
+    let can_share = |other: &&InternalListener| {
+        other.discovered_in.is_none() && target.discovered_in().is_none()
+    };
+    for other in plan.inner.iter().filter(can_share) {
         let listener = generate(target, &other.name, modes, reaches)?;
         if listener
             .as_ref()

@@ -66,8 +66,11 @@ pub(super) fn plan(
     for listener in &unused {
         plan.change(Change::remove(listener.path()));
     }
+    // Envoy restarts with the new bootstrap before it gets the new listeners, and the old ones still
+    // call their clusters.
+    let may_be_called = bootstrap.at("dynamic_resources.lds_config").is_some();
     for cluster in bootstrap.items(CLUSTERS) {
-        if is_unused(&cluster, &listeners, kept) {
+        if is_unused(&cluster, &listeners, kept) && !may_be_called {
             plan.change(Change::remove(cluster.path()));
         }
     }

@@ -32,6 +32,11 @@ pub(crate) fn negotiates_protocol(cluster: &Node<'_>) -> bool {
     options.get("auto_config").is_some() || options.get("use_downstream_protocol_config").is_some()
 }
 
+/// Whether the cluster speaks HTTP/2, at least with some hosts or for some clients.
+pub(crate) fn may_use_http2(cluster: &Node<'_>) -> bool {
+    protocol(cluster, HTTP_2).is_some() || negotiates_protocol(cluster)
+}
+
 /// The hosts and ports that a cluster lists itself.
 pub(crate) fn endpoints(cluster: &Node<'_>) -> Vec<Endpoint> {
     let endpoint = |listed: Node<'_>| {

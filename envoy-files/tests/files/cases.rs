@@ -295,7 +295,8 @@ const CASES: &[Case] = &[
         observe(it);
         cluster_policy(it, "retry_policy", &json!({ "retry_on": "reset" }));
     }),
-    ("refused-stream-trusted", |envoy| {
+    ("refused-stream-unknown", |envoy| {
+        envoy.execute_attached();
         cluster_policy(envoy, "explicit_http_config", &json!({ "http2_protocol_options": {} }));
     }),
     ("attached-timeout-default", |it| {
@@ -710,8 +711,8 @@ fn each_change_causes_one_finding() {
         let mut bootstrap = Bootstrap::new();
         change(&mut bootstrap);
         let mut found = bootstrap.ids();
-        // Some mistakes need HTTP/2, which always gets this note.
-        found.retain(|id| id == expected || *id != "refused-stream-trusted");
+        // Some mistakes need HTTP/2, which gets this warning in some modes.
+        found.retain(|id| id == expected || *id != "refused-stream-unknown");
         if found != [*expected] {
             wrong += &format!("change {at} makes {found:?}, not {expected}\n");
         }

@@ -12,6 +12,9 @@ pub(crate) const LINTS: [&str; 3] = ["cluster-from-cds", "json-unguarded", "rule
 
 const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 
+/// Running Envoys have a cluster of this name, so a change of it costs each user a restart.
+const INNER_OF_EDGE: &str = "latchkey_execute_a7ac375a";
+
 fn text(name: &str, value: &Value) -> Document {
     document(name, &format!("{value:#}"))
 }
@@ -142,7 +145,7 @@ fn under_lds_the_copy_is_next_to_its_original_and_a_new_route_needs_no_restart()
     let (old, old_lds) = with_lds(envoy());
     let first = run_with(&old, &old_lds, with_rules(RULES));
     let mut lds = parsed(&first.resources[0].text);
-    assert_eq!(names(&lds["resources"]), ["edge", "latchkey_execute"]);
+    assert_eq!(names(&lds["resources"]), ["edge", INNER_OF_EDGE]);
     assert_eq!(names(&parsed(&first.text)["static_resources"]["listeners"]), [""; 0]);
     assert!(!first.can_reload);
 
@@ -191,10 +194,67 @@ fn under_lds_each_copied_route_needs_a_clear_name_once_one_is_chosen_by_name() {
 }
 
 #[test]
+fn under_lds_an_internal_listeners_name_follows_from_its_listener() {
+    let called_by = |listeners: [&str; 2]| {
+        let (bootstrap, lds) = with_lds(envoy());
+        let mut lds = parsed(&lds.text);
+        let mut all = listeners.map(|_| lds["resources"][0].clone());
+        for (listener, name) in all.iter_mut().zip(listeners) {
+            listener["name"] = name.into();
+        }
+        lds["resources"] = json!(all);
+
+        let new = run_with(&bootstrap, &text("lds.json", &lds), with_rules(RULES));
+        let new = parsed(&new.resources[0].text);
+        listeners.map(|name| {
+            let all = new["resources"].as_array().unwrap();
+            let own = all.iter().find(|listener| listener["name"] == name).unwrap().to_string();
+            own.split_once("latchkey_execute_").unwrap().1[..8].to_owned()
+        })
+    };
+    let [a, b] = called_by(["a", "b"]);
+    assert_ne!(a, b);
+    assert_eq!(called_by(["b", "a"]), [b.clone(), a.clone()]);
+    let [other, same] = called_by(["c", "b"]);
+    assert!(other != a && same == b);
+}
+
+#[test]
+fn filter_chains_with_one_name_get_internal_listeners_of_their_own() {
+    let (bootstrap, lds) = with_lds(envoy());
+    let mut lds = parsed(&lds.text);
+    let listener = &mut lds["resources"][0];
+    let mut chains = [0; 3].map(|_| listener["filter_chains"][0].clone());
+    for (chain, name) in chains.iter_mut().zip(["http", "http", ""]) {
+        chain["name"] = name.into();
+    }
+    chains[0]["filter_chain_match"] = json!({ "destination_port": 1 });
+    chains[1]["filter_chain_match"] = json!({ "destination_port": 2 });
+    listener["default_filter_chain"] = chains[2].clone();
+    listener["filter_chains"] = json!(chains);
+
+    let new = run_with(&bootstrap, &text("lds.json", &lds), with_rules(RULES));
+    assert_eq!(names(&parsed(&new.resources[0].text)["resources"]).len(), 5);
+}
+
+#[test]
+fn a_renamed_listener_leaves_its_old_cluster_for_the_envoys_that_still_have_it() {
+    let (old, old_lds) = with_lds(envoy());
+    let first = run_with(&old, &old_lds, with_rules(RULES));
+    let mut lds = parsed(&first.resources[0].text);
+    lds["resources"][0]["name"] = "renamed".into();
+
+    let started = document("envoy.json", &first.text);
+    let second = run_with(&started, &text("lds.json", &lds), with_rules(RULES));
+    assert!(!second.resources[0].text.contains(INNER_OF_EDGE));
+    assert!(second.text.contains(INNER_OF_EDGE) && !second.can_reload);
+}
+
+#[test]
 fn a_copy_in_the_bootstrap_moves_to_its_original_with_a_restart() {
     let (old, old_lds) = with_lds(fitted(&rewriting(), &with_rules(RULES)));
     let new = run_with(&old, &old_lds, IntoRequest::default());
-    assert_eq!(names(&parsed(&new.resources[0].text)["resources"]), ["edge", "latchkey_execute"]);
+    assert_eq!(names(&parsed(&new.resources[0].text)["resources"]), ["edge", INNER_OF_EDGE]);
     assert_eq!(names(&parsed(&new.text)["static_resources"]["listeners"]), [""; 0]);
     assert!(!new.can_reload);
 }

@@ -61,6 +61,20 @@ pub(crate) fn rules(envoy: &mut Bootstrap) -> Value {
     serde_json::from_str(envoy.plugin("configuration.value").as_str().unwrap()).unwrap()
 }
 
+#[test]
+fn a_provider_keeps_its_key_in_a_request_without_a_body() {
+    let derived = RULES.replace(r#""client""#, r#""key": { "upstream": "derived" }, "client""#);
+    for (has_tls, expected) in [(true, json!("derived")), (false, Value::Null)] {
+        let mut old = envoy();
+        if has_tls {
+            *old.at("static_resources.clusters.0.transport_socket") = json!({ "name": "tls" });
+        }
+        let first = fitted(&old, &with_rules(&derived));
+        let mut second = fitted(&first, &with_rules(RULES));
+        assert_eq!(rules(&mut second)["rules"][0]["key"]["upstream"], expected);
+    }
+}
+
 fn filter_names(envoy: &mut Bootstrap) -> Vec<String> {
     envoy.filters(0).iter().map(|it| it["name"].as_str().unwrap().to_owned()).collect()
 }

@@ -378,11 +378,11 @@ fn http_2_needs_no_idle_timeout() {
     let options = http_options(&mut envoy, 0);
     options["common_http_protocol_options"] = json!({});
     options["explicit_http_config"] = json!({ "http2_protocol_options": {} });
-    assert_eq!(envoy.ids(), ["refused-stream-trusted"]);
+    assert_eq!(envoy.ids(), [""; 0]);
 
     remove(envoy.at("static_resources.clusters.0"), "typed_extension_protocol_options");
     *envoy.at("static_resources.clusters.0.http2_protocol_options") = json!({});
-    assert_eq!(envoy.ids(), ["refused-stream-trusted"]);
+    assert_eq!(envoy.ids(), [""; 0]);
 }
 
 #[test]

@@ -84,3 +84,14 @@ fn routes_may_not_match_what_latchkey_changes_before_the_router() {
     assert_eq!(with(attached(), "accept-encoding"), [ERROR]);
     assert_eq!(with(attached(), "idempotency-key"), [""; 0]);
 }
+
+#[test]
+fn a_route_may_not_refuse_by_a_key_that_a_direct_rule_replaces() {
+    let mut envoy = Bootstrap::new();
+    envoy.execute_directly();
+    let key = json!({ "name": "idempotency-key", "string_match": { "prefix": "bad-" } });
+    let conditions = json!({ "prefix": "/", "headers": [key] });
+    let routes = envoy.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap();
+    routes.insert(0, json!({ "match": conditions, "direct_response": { "status": 403 } }));
+    assert!(envoy.ids().contains(&ERROR), "{:?}", envoy.ids());
+}

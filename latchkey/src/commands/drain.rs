@@ -3,7 +3,7 @@
 use clap::Args;
 
 use super::shared::failure::Failure;
-use crate::drain::{Drain, EnvoyAdmin, Outcome, is_forbidden};
+use crate::drain::{Drain, EnvoyAdmin, HiddenGauges, Outcome, is_forbidden};
 use crate::output::{print, print_aside};
 
 pub(crate) const HELP: &str = "\
@@ -42,6 +42,8 @@ pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
     let (drain, outcome) = drain(arguments).await.map_err(|error| {
         let advice = if is_forbidden(&error) {
             format!("{ALLOW_PATHS} Envoy reads them only when it starts. For this restart")
+        } else if error.is::<HiddenGauges>() {
+            "Let `stats_matcher` keep `wasmcustom.` and `http.`. For this restart".to_owned()
         } else {
             "Pass the address under `admin` in Envoy's file. If it has none".to_owned()
         };

@@ -8,9 +8,11 @@ use std::collections::BTreeMap;
 
 use latchkey_api::text::many;
 
+use super::listeners::Managers;
+
 /// A regular expression for the gauges that [`Activity::parse`] reads.
 pub(super) const GAUGES: &str =
-    "latchkey_executions|latchkey_workers_reporting|downstream_.._active";
+    "latchkey_executions|safe_requests|latchkey_workers_reporting|downstream_.._active";
 
 #[derive(Debug, Default)]
 pub(super) struct Activity {
@@ -18,6 +20,10 @@ pub(super) struct Activity {
     pub(super) connections: u64,
     /// For each `stat_prefix`, all requests with a client: guarded, observed, and without a key.
     requests: BTreeMap<String, u64>,
+    /// The requests that have passed the filter, and change nothing.
+    safe_requests: u64,
+    /// The requests that have passed the filter, and can change something.
+    unsafe_requests: u64,
     /// The filter's executions, which outlive their clients.
     executions: Option<u64>,
     late_answers: Option<u64>,
@@ -44,10 +50,14 @@ impl Activity {
         match name {
             "wasmcustom.latchkey_executions_in_flight" => self.executions = Some(value),
             "wasmcustom.latchkey_executions_listening" => self.late_answers = Some(value),
+            "wasmcustom.latchkey_safe_requests" => self.safe_requests = value,
+            "wasmcustom.latchkey_unsafe_requests" => self.unsafe_requests = value,
             "wasmcustom.latchkey_workers_reporting" => self.workers_reporting = Some(value),
             "wasmcustom.latchkey_state_reached_at" => self.state_reached_at = Some(value),
             // Our own request. A user's listener with the prefix `admin` shares this gauge.
-            "http.admin.downstream_rq_active" if value == 1 => {}
+            "http.admin.downstream_rq_active" => {
+                self.requests.insert("http.admin".to_owned(), value.saturating_sub(1));
+            }
             _ if let Some(prefix) = name.strip_suffix(".downstream_rq_active") => {
                 self.requests.insert(prefix.to_owned(), value);
             }
@@ -56,12 +66,17 @@ impl Activity {
         }
     }
 
-    /// Whether Envoy has shown a gauge for each kind of work.
-    pub(super) fn is_complete(&self) -> bool {
-        !self.requests.is_empty()
-            && self.executions.is_some()
-            && self.late_answers.is_some()
-            && self.workers_reporting.is_some()
+    /// The gauges that a drain of these `managers` needs, but that Envoy has not shown.
+    pub(super) fn missing_gauges(&self, managers: &Managers) -> Vec<String> {
+        let hidden = managers.prefixes.iter().filter(|prefix| !self.requests.contains_key(*prefix));
+        let mut missing: Vec<_> =
+            hidden.map(|prefix| format!("{prefix}.downstream_rq_active")).collect();
+
+        let of_filter = [self.executions, self.late_answers, self.workers_reporting];
+        if managers.has_filter && of_filter.contains(&None) {
+            missing.push("wasmcustom.latchkey_*".to_owned());
+        }
+        missing
     }
 
     /// Whether the filter's last call to a server has failed.
@@ -72,10 +87,11 @@ impl Activity {
     /// The work that is left, in words.
     pub(super) fn unfinished(&self) -> Vec<String> {
         let mut work = Vec::new();
-        for (prefix, requests) in &self.requests {
-            if *requests > 0 {
-                work.push(format!("running requests or streams of {prefix}"));
-            }
+        // A request that the filter has not seen may change something: its route or its listener
+        // may have no filter. A crash of the filter leaves both of its gauges too high, so the
+        // first comparison alone could miss a payment.
+        if self.requests.values().sum::<u64>() > self.safe_requests || self.unsafe_requests > 0 {
+            work.push("running requests that can change something".to_owned());
         }
         if work.is_empty() && self.executions > Some(0) {
             work.push("running requests whose results are not stored yet".to_owned());
@@ -110,5 +126,20 @@ mod tests {
     fn only_one_request_under_the_prefix_admin_is_our_own() {
         assert!(Activity::parse("http.admin.downstream_rq_active: 1").unfinished().is_empty());
         assert!(!Activity::parse("http.admin.downstream_rq_active: 2").unfinished().is_empty());
+    }
+
+    #[test]
+    fn each_request_counts_unless_the_filter_knows_that_it_changes_nothing() {
+        let has_work = |all: u64, safe: u64, not_safe: u64| {
+            let gauges = format!(
+                "http.edge.downstream_rq_active: {all}\n\
+                 wasmcustom.latchkey_safe_requests: {safe}\n\
+                 wasmcustom.latchkey_unsafe_requests: {not_safe}"
+            );
+            !Activity::parse(&gauges).unfinished().is_empty()
+        };
+        assert!(!has_work(2, 2, 0));
+        assert!(has_work(2, 1, 0), "one request has skipped the filter");
+        assert!(has_work(1, 5, 1), "a crash has left the gauge of safe requests too high");
     }
 }

@@ -8,6 +8,9 @@ use ureq::http::{Method, Request};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The listeners of a large mesh have tens of megabytes.
+const BODY_BYTES_MAX: u64 = 512 << 20;
+
 pub(crate) struct EnvoyAdmin {
     url: String,
 }
@@ -38,7 +41,9 @@ impl EnvoyAdmin {
         let settings = Agent::config_builder().proxy(None).timeout_global(Some(TIMEOUT));
         let agent = settings.build().new_agent();
 
-        let send = move || agent.run(request)?.into_body().read_to_string();
+        let send = move || {
+            agent.run(request)?.into_body().with_config().limit(BODY_BYTES_MAX).read_to_string()
+        };
         let body = tokio::task::spawn_blocking(send).await?;
         if matches!(body, Err(ureq::Error::StatusCode(403))) {
             let path = path.split_once('?').map_or(path, |(path, _)| path);

@@ -9,6 +9,7 @@
 
 mod activity;
 mod admin;
+mod listeners;
 
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use self::activity::{Activity, GAUGES};
 pub(crate) use self::admin::{EnvoyAdmin, is_forbidden};
 use self::admin::{is_disconnected, is_refused};
+use self::listeners::Managers;
 
 /// The longest time that load balancers and idle connections get to leave.
 const LEAVING_MAX: Duration = Duration::from_secs(60);
@@ -35,12 +37,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 const MAY_NOT_HAVE_STOPPED: &str = "Envoy is drained, but may not have stopped";
 
+/// Envoy does not show these gauges, so a drain could not see all work.
+#[derive(Debug, thiserror::Error)]
+#[error("Envoy hides {0}, so a drain could cut off requests")]
+pub(crate) struct HiddenGauges(String);
+
 pub(crate) struct Drain {
     admin: EnvoyAdmin,
     started: Instant,
     timeout: Duration,
-    /// Without a `stats_matcher`, a missing gauge only means that Envoy has no filter yet.
-    may_hide_gauges: bool,
     /// Gets each new thing that the drain waits for.
     show_progress: fn(&str),
 }
@@ -65,18 +70,34 @@ enum Listeners {
 }
 
 impl Drain {
-    /// Changes nothing in Envoy yet.
+    /// Changes nothing in Envoy yet. Fails if Envoy hides a gauge that the drain needs.
     pub(crate) async fn new(
         admin: EnvoyAdmin,
         timeout: Duration,
         show_progress: fn(&str),
     ) -> Result<Self> {
+        let mut managers = Managers::default();
+        for resource in ["static_listeners", "dynamic_listeners"] {
+            let dump = admin.get(&format!("config_dump?resource={resource}")).await?;
+            managers.add_from(&serde_json::from_str(&dump).unwrap_or_default());
+        }
         // Another program may answer each request with 200, and would then look idle.
-        let dump = admin.get("config_dump?mask=bootstrap.stats_config").await?;
-        ensure!(dump.contains("envoy.admin."), "That address is not Envoy's admin endpoint");
+        ensure!(
+            !managers.prefixes.is_empty(),
+            "That address is not Envoy's admin endpoint, or its Envoy has no HTTP listener"
+        );
 
-        let may_hide_gauges = dump.contains("stats_matcher");
-        Ok(Self { admin, started: Instant::now(), timeout, may_hide_gauges, show_progress })
+        let drain = Self { admin, started: Instant::now(), timeout, show_progress };
+        let missing = drain.activity().await?.missing_gauges(&managers).join(", ");
+        ensure!(missing.is_empty(), HiddenGauges(missing));
+        Ok(drain)
+    }
+
+    async fn activity(&self) -> Result<Activity> {
+        // `%7C` is `|` in a URL.
+        let path =
+            format!("stats?filter={}%7Clatchkey_state_reached_at", GAUGES.replace('|', "%7C"));
+        Ok(Activity::parse(&self.admin.get(&path).await?))
     }
 
     /// Fails health checks, and closes each connection after its next response. Envoy goes on
@@ -128,14 +149,11 @@ impl Drain {
             Listeners::Open => (QUIET_WHILE_OPEN, LEAVING_MAX.min(self.timeout / 2)),
             Listeners::Closed => (QUIET_WHEN_CLOSED, self.timeout),
         };
-        // `%7C` is `|` in a URL.
-        let path =
-            format!("stats?filter={}%7Clatchkey_state_reached_at", GAUGES.replace('|', "%7C"));
         let mut busy_at = Instant::now();
         let mut shown = Vec::new();
 
         loop {
-            let activity = Activity::parse(&self.admin.get(&path).await?);
+            let activity = self.activity().await?;
             let mut awaited = self.awaited(&activity, listeners);
 
             if awaited.is_empty() {
@@ -169,12 +187,6 @@ impl Drain {
         let mut awaited = activity.unfinished();
         if listeners == Listeners::Open && activity.connections > 0 {
             awaited.push("open connections".to_owned());
-        }
-        if self.may_hide_gauges && !activity.is_complete() {
-            awaited.push(
-                "work that `stats_matcher` may hide (let it keep `wasmcustom.` and `http.`)"
-                    .to_owned(),
-            );
         }
         awaited
     }

@@ -243,13 +243,9 @@ impl Item {
                 ),
             },
             Self::Proxies => Texts {
-                requirement: "Are you sure that no proxy behind the gateway repeats a POST, and \
-                              that Envoy calls HAProxy only over HTTP/1.1?",
+                requirement: "Are you sure that no proxy behind the gateway repeats a POST?",
                 remedy: Remedy::Steps(
-                    "[Turn such retries off](service-details.md#behind-another-proxy). Over \
-                     HTTP/2, HAProxy can report a request that ran as not sent, so give its \
-                     cluster HTTP/1.1 \
-                     ([docs/guarantees.md#haproxy-and-http2](guarantees.md#haproxy-and-http2)).",
+                    "[Turn such retries off](service-details.md#behind-another-proxy).",
                 ),
             },
             Self::Drain => Texts {

@@ -9,6 +9,7 @@
 //! *ledger* counts the memory of a worker's executions, for each client.
 
 use latchkey_core::config::UpstreamKey;
+use latchkey_core::config::{Execute, Rule};
 use latchkey_core::fingerprint::{Fingerprint, Secret};
 use latchkey_core::http::hint::Hint;
 use latchkey_core::http::problem::Problem;
@@ -98,6 +99,8 @@ pub(super) struct RequestFacts {
     /// Whether the request has a payment header, as in the x402 protocol. Then a 402 response is
     /// the payment's result, and not a request to pay.
     pub(super) has_payment: bool,
+    /// Whether Envoy's router sends the request. See [`Execution::execute`].
+    is_attached: bool,
     /// Identifies the request in its stored response, so that a replay can be checked or adapted.
     /// Set only for an unauthenticated webhook event, or for JSON-RPC calls with their ids.
     pub(super) recipient: Option<Recipient>,
@@ -325,6 +328,7 @@ impl Execution {
             cross_origin,
             recipient,
         } = guarded;
+        let is_attached = matches!(send, Send::Attached { .. });
         let request =
             Request { cluster, send, digests, client_key, upstream_key, keeps_encoding, refusal };
 
@@ -337,7 +341,7 @@ impl Execution {
             tries: 0,
             claim_may_have_landed: false,
             bytes,
-            request: RequestFacts { delivery, cross_origin, has_payment, recipient },
+            request: RequestFacts { delivery, cross_origin, has_payment, is_attached, recipient },
             internal_redirect: InternalRedirect::No,
             response: ResponseFacts::default(),
             earlier_attempts: EarlierAttempts::default(),
@@ -355,6 +359,11 @@ impl Execution {
             failures: Failures::default(),
             listening: Listening::No,
         }
+    }
+
+    /// How the request goes upstream: as its `rule` says, or attached if a direct call finds no cluster.
+    pub(super) const fn execute<'r>(&self, rule: &'r Rule) -> &'r Execute {
+        if self.request.is_attached { &Execute::Attached } else { &rule.execute }
     }
 
     /// The client to which the ledger charges this execution's memory.

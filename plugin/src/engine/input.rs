@@ -8,7 +8,7 @@
 use latchkey_core::http::classify::challenge::has_receipt;
 use latchkey_core::http::classify::{
     ATTEMPTS_HEADER, Advice, Challenge, DETAILS_HEADER, Described, OUTCOME_HEADER, PaymentHeaders,
-    REDIRECTED_HEADER, SERVICE_TIME_HEADER, UpstreamResponse,
+    RECEIVED_HEADER, REDIRECTED_HEADER, SERVICE_TIME_HEADER, UpstreamResponse,
 };
 use latchkey_core::http::rpc::Ending;
 use latchkey_core::request::redirect::Delivery;
@@ -161,6 +161,7 @@ impl CallResult {
             status: *status,
             details: header(DETAILS_HEADER),
             attempts: header(ATTEMPTS_HEADER),
+            received: header(RECEIVED_HEADER),
             redirected: header(REDIRECTED_HEADER).is_some(),
             service_time: header(SERVICE_TIME_HEADER).is_some(),
             outcome: header(OUTCOME_HEADER),

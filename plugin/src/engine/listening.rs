@@ -51,8 +51,8 @@ pub(super) struct Allowance {
 impl Allowance {
     /// Lets the call of execution `id` outlast the rule's timeout, if the rule has `listen_ms` and
     /// fewer than `max` calls do so already. Returns the call's deadlines, or else `Listening::No`.
-    pub(super) fn admit(&mut self, id: u64, rule: &Rule, max: u32, now_us: u64) -> Listening {
-        let Execute::Detached { timeout_ms, listen_ms: listen_ms @ 1.., .. } = rule.execute else {
+    pub(super) fn admit(&mut self, id: u64, execute: &Execute, max: u32, now_us: u64) -> Listening {
+        let Execute::Detached { timeout_ms, listen_ms: listen_ms @ 1.., .. } = *execute else {
             return Listening::No;
         };
         if self.long_calls.len().saturating_add(self.elsewhere) >= max as usize {

@@ -10,13 +10,20 @@ use latchkey_core::config::checksum;
 
 use super::host::{Host, MetricType};
 use crate::metric::{
-    EXECUTIONS_IN_FLIGHT, EXECUTIONS_LISTENING, Metric, REJECTED_CONFIGURATION, STATE_REACHED_AT,
-    Unguarded, WORKERS_REPORTING,
+    EXECUTIONS_IN_FLIGHT, EXECUTIONS_LISTENING, Metric, REJECTED_CONFIGURATION, SAFE_REQUESTS,
+    STATE_REACHED_AT, UNSAFE_REQUESTS, Unguarded, WORKERS_REPORTING,
 };
 
 /// The value of the gauge [`REJECTED_CONFIGURATION`] if the latest configuration is valid. No
 /// checksum is 0.
 const NOTHING_REJECTED: u64 = 0;
+
+/// Whether a request can change something, so that a drain must wait for it.
+#[derive(Clone, Copy)]
+pub(super) enum Effect {
+    Safe,
+    Unsafe,
+}
 
 pub(super) struct Metrics {
     host: Rc<dyn Host>,
@@ -25,6 +32,8 @@ pub(super) struct Metrics {
     in_flight: Gauge,
     /// Requests that have timed out, and only wait for the upstream's late response.
     listening: Gauge,
+    safe_requests: Option<u32>,
+    unsafe_requests: Option<u32>,
     /// Workers that have reports which no server has taken yet.
     reporting: Gauge,
     state_reached_at: Option<u32>,
@@ -52,6 +61,8 @@ impl Metrics {
             counters,
             in_flight: Gauge::define(host.as_ref(), EXECUTIONS_IN_FLIGHT),
             listening: Gauge::define(host.as_ref(), EXECUTIONS_LISTENING),
+            safe_requests: host.define_metric(MetricType::Gauge, SAFE_REQUESTS),
+            unsafe_requests: host.define_metric(MetricType::Gauge, UNSAFE_REQUESTS),
             reporting: Gauge::define(host.as_ref(), WORKERS_REPORTING),
             state_reached_at: host.define_metric(MetricType::Gauge, STATE_REACHED_AT),
             unguarded: Cell::default(),
@@ -92,6 +103,17 @@ impl Metrics {
     pub(super) fn set_executions(&self, in_flight: usize, listening: usize) {
         self.in_flight.set(self.host.as_ref(), in_flight);
         self.listening.set(self.host.as_ref(), listening);
+    }
+
+    /// Adds `change` to the open requests with this `effect`.
+    pub(super) fn add_open_requests(&self, effect: Effect, change: i64) {
+        let gauge = match effect {
+            Effect::Safe => self.safe_requests,
+            Effect::Unsafe => self.unsafe_requests,
+        };
+        if let Some(id) = gauge {
+            self.host.add(id, change);
+        }
     }
 
     /// Publishes whether this worker would lose reports if Envoy stopped now.

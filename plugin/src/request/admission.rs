@@ -9,7 +9,7 @@
 //! *session* in place of a key. A [`Plan`] holds what is known of a guarded request until its body
 //! has arrived.
 
-use latchkey_core::config::{Config, KeyRule, Part, Rule, RuleMode};
+use latchkey_core::config::{Config, Execute, KeyRule, Part, Rule, RuleMode};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key;
@@ -248,7 +248,9 @@ pub(super) fn make_plan(
         method.make_ascii_uppercase();
     }
 
-    Ok(Decision::Guard(Box::new(Plan { rule: index, client, previous_clients, headers })))
+    let is_attached = rule.execute == Execute::Attached;
+    let plan = Plan { rule: index, client, previous_clients, headers, is_attached };
+    Ok(Decision::Guard(Box::new(plan)))
 }
 
 /// Lets a request from an unidentified client pass unguarded. Rejects it if its key looks like a

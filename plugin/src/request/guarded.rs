@@ -3,7 +3,7 @@
 //! A request is *guarded* if it may go upstream only after the server has granted the claim of its
 //! idempotency key.
 
-use latchkey_core::config::{Execute, KeyRule, Rule, UnkeyedRetries, UpstreamKey};
+use latchkey_core::config::{KeyRule, Rule, UnkeyedRetries, UpstreamKey};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key::identity::Identity;
@@ -104,7 +104,12 @@ pub(crate) fn add_deliveries(
 }
 
 /// Prepares a request for the upstream, without the headers that must not reach it.
-pub(super) fn prepare_send(rule: &Rule, mut headers: Vec<(String, String)>, body: Vec<u8>) -> Send {
+pub(super) fn prepare_send(
+    rule: &Rule,
+    is_attached: bool,
+    mut headers: Vec<(String, String)>,
+    body: Vec<u8>,
+) -> Send {
     // `forwarded` and `kept_attached` say which headers may reach the upstream in each mode. A
     // lookalike is a name that an upstream could mistake for one that only the gateway sets, as
     // with `_` in place of `-`.
@@ -116,15 +121,12 @@ pub(super) fn prepare_send(rule: &Rule, mut headers: Vec<(String, String)>, body
             && !is_withheld(name, upstream_key)
     };
 
-    match rule.execute {
-        Execute::Detached { .. } => {
-            headers.retain(|header| is_pseudo(&header.0) || passes(header, forwarded));
-            Send::Detached { headers, body }
-        }
-        Execute::Attached => {
-            headers.retain(|header| !passes(header, kept_attached));
-            Send::Attached { remove: headers.into_iter().map(|(name, _)| name).collect() }
-        }
+    if is_attached {
+        headers.retain(|header| !passes(header, kept_attached));
+        Send::Attached { remove: headers.into_iter().map(|(name, _)| name).collect() }
+    } else {
+        headers.retain(|header| is_pseudo(&header.0) || passes(header, forwarded));
+        Send::Detached { headers, body }
     }
 }
 

@@ -35,6 +35,8 @@ pub struct Plan {
     /// The client's name under each previous version of the rule.
     pub(super) previous_clients: Vec<Option<String>>,
     pub(super) headers: Vec<(String, String)>,
+    /// Whether Envoy's router sends the request, and not the filter.
+    pub(crate) is_attached: bool,
 }
 
 impl Plan {
@@ -138,7 +140,7 @@ impl Plan {
         let client_key = self.key_headers(rule);
         let upstream_key = rule.key.upstream_for(&body);
         let keeps_encoding = keeps_encoding(&self.headers, rule);
-        let send = prepare_send(rule, self.headers, body);
+        let send = prepare_send(rule, self.is_attached, self.headers, body);
         Some(Guarded {
             rule: self.rule,
             identity,
@@ -178,6 +180,12 @@ impl Plan {
     #[must_use]
     pub fn has_payment(&self) -> bool {
         self.headers.iter().any(|(name, _)| is_payment(name))
+    }
+
+    /// Whether the internal listener has the same routes as the client's listener. The filter
+    /// `latchkey_context_save` then prepares each request for it.
+    pub(crate) fn has_shared_routes(&self) -> bool {
+        !self.header("latchkey-context").is_empty()
     }
 
     /// The first value of the header `wanted`. Empty if the header is missing.

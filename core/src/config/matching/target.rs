@@ -49,13 +49,17 @@ impl<'a> Target<'a> {
         Self { methods, host, path, resolved: resolved(path), readings: readings(path) }
     }
 
-    /// Whether the request may change something: one of its methods is neither safe (RFC 9110
-    /// §9.2.1) nor opens a tunnel.
+    /// Whether the request may change something by one of its methods.
     #[must_use]
     pub fn is_unsafe(&self) -> bool {
+        self.methods.iter().any(|method| Self::is_unsafe_method(method))
+    }
+
+    /// Whether `method` is neither safe (RFC 9110 §9.2.1) nor opens a tunnel.
+    #[must_use]
+    pub fn is_unsafe_method(method: &[u8]) -> bool {
         const SAFE: [&[u8]; 5] = [b"GET", b"HEAD", b"OPTIONS", b"TRACE", b"CONNECT"];
-        let is_safe = |method: &&[u8]| SAFE.iter().any(|safe| safe.eq_ignore_ascii_case(method));
-        !self.methods.iter().all(is_safe)
+        !SAFE.iter().any(|safe| safe.eq_ignore_ascii_case(method))
     }
 
     /// The request's method, method overrides and path, normalized so that equivalent spellings

@@ -36,6 +36,10 @@ pub const DETAILS_HEADER: &str = "x-latchkey-details";
 /// its router tried an upstream, 0 where the request did not come to the router.
 pub const ATTEMPTS_HEADER: &str = "x-latchkey-attempts";
 
+/// The header that an internal listener sets to `%UPSTREAM_WIRE_BYTES_RECEIVED%`: how many bytes the
+/// upstream has sent for this request.
+pub const RECEIVED_HEADER: &str = "x-latchkey-received";
+
 /// The header that an internal listener adds if it has followed a redirect. Envoy then counts
 /// attempts from 0 again.
 pub const REDIRECTED_HEADER: &str = "x-latchkey-redirected";
@@ -87,6 +91,8 @@ pub struct UpstreamResponse<'a> {
     pub details: Option<&'a [u8]>,
     /// How often Envoy's router has tried the upstream, from [`ATTEMPTS_HEADER`].
     pub attempts: Option<&'a [u8]>,
+    /// How many bytes the upstream has sent for this request, from [`RECEIVED_HEADER`].
+    pub received: Option<&'a [u8]>,
     /// Whether Envoy has followed a redirect, so that the response is that of a later hop.
     pub redirected: bool,
     /// Whether the response has [`SERVICE_TIME_HEADER`], which Envoy adds only to an upstream's
@@ -175,7 +181,7 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
         Route::Direct if response.service_time => Origin::Upstream(status),
         Route::Direct => local_text(status, response.body),
         Route::Internal => match response.details {
-            Some(details) => by_details(status, details, response.attempts),
+            Some(details) => by_details(status, details, response),
             // Treat a missing details header as empty: a filter need not give details, and Envoy
             // adds no empty header.
             None if response.attempts == Some(b"0") => local::origin(status, b""),
@@ -228,26 +234,29 @@ const RESET: &[u8] = b"upstream connect error or disconnect/reset before headers
 ///
 /// If the request did not reach the router, a filter or the codec responded. A failed connection
 /// means "not sent" only on the first attempt: a retry policy may have sent the request before.
-fn by_details(status: u16, details: &[u8], attempts: Option<&[u8]>) -> Origin {
-    // Envoy 1.40 sets these response code details before it sends the request, or after the
-    // upstream has rejected the whole stream. Checked in its source and by experiment.
-    const NEVER_SENT: [&[u8]; 8] = [
+fn by_details(status: u16, details: &[u8], response: &UpstreamResponse<'_>) -> Origin {
+    // Envoy 1.40 sets these response code details before it sends the request. Checked in its
+    // source and by experiment.
+    const NEVER_SENT: [&[u8]; 7] = [
         b"no_healthy_upstream",
         b"no_cluster",
         b"cluster_not_found",
         b"upstream_reset_before_response_started{remote_connection_failure",
         b"upstream_reset_before_response_started{local_connection_failure",
-        b"upstream_reset_before_response_started{remote_refused_stream_reset",
         b"upstream_reset_before_response_started{connection_timeout",
         b"upstream_reset_before_response_started{overflow",
     ];
 
-    match attempts {
+    // A host that shuts down gracefully sends GOAWAY, and no byte for the streams that it leaves
+    // out. HAProxy answers a stream with a refusal also if its server has died during the request.
+    let is_left_out = response.received == Some(b"0")
+        && details.starts_with(b"upstream_reset_before_response_started{remote_refused_stream");
+    let is_unsent = is_left_out || NEVER_SENT.iter().any(|prefix| details.starts_with(prefix));
+
+    match response.attempts {
         _ if details == b"via_upstream" => Origin::Upstream(status),
         Some(b"0") => local::origin(status, details),
-        Some(b"1") if NEVER_SENT.iter().any(|prefix| details.starts_with(prefix)) => {
-            Origin::NeverSent
-        }
+        Some(b"1") if is_unsent => Origin::NeverSent,
         Some(_) | None => Origin::Unknown,
     }
 }
@@ -255,13 +264,12 @@ fn by_details(status: u16, details: &[u8], attempts: Option<&[u8]>) -> Origin {
 /// Classifies a local reply by its body. Only texts that Envoy 1.40 returns before it sends the
 /// request mean "never sent".
 fn local_text(status: u16, body: &[u8]) -> Origin {
-    const REASONS: [&[u8]; 6] = [
+    const REASONS: [&[u8]; 5] = [
         b"reset reason: remote connection failure",
         b"reset reason: local connection failure",
         b"reset reason: connection failure",
         b"reset reason: connection timeout",
         b"reset reason: overflow",
-        b"reset reason: remote refused stream reset",
     ];
 
     let refused = body
@@ -321,6 +329,23 @@ mod tests {
         assert_eq!(internal(504, "response_timeout", "1"), Origin::Unknown);
         assert_eq!(internal(503, "something_new", "1"), Origin::Unknown);
         assert_eq!(internal(200, "via_upstream_but_not_quite", "1"), Origin::Unknown);
+    }
+
+    #[test]
+    fn a_refused_stream_was_never_sent_only_if_no_byte_came_back() {
+        let refused = |received| UpstreamResponse {
+            status: Some(503),
+            details: Some(b"upstream_reset_before_response_started{remote_refused_stream_reset}"),
+            attempts: Some(b"1"),
+            received,
+            ..UpstreamResponse::default()
+        };
+        assert_eq!(origin(Route::Internal, &refused(Some(b"0"))), Origin::NeverSent);
+        assert_eq!(origin(Route::Internal, &refused(Some(b"13"))), Origin::Unknown);
+        assert_eq!(origin(Route::Internal, &refused(None)), Origin::Unknown);
+
+        let text = [RESET, b"reset reason: remote refused stream reset"].concat();
+        assert_eq!(local_text(503, &text), Origin::Unknown);
     }
 
     #[test]

@@ -299,6 +299,8 @@ fn compare_responses(
     found: &mut Findings,
 ) {
     let listener = inner.listener_name();
+    // For shared routes, the filter removes what the client's route adds again.
+    let removes_repeats = inner.filters.iter().any(|filter| filter.name() == RESTORE);
     let of_copy = response_changes(copy);
     for change in response_changes(route) {
         let name = &change.name;
@@ -308,6 +310,7 @@ fn compare_responses(
         let added = inside.iter().find(|other| other.edit != Edit::Remove);
         if let Some(added) = added
             && adds_to_replies(&change)
+            && !removes_repeats
         {
             let what = format!(
                 "the client's route and that of the listener `{listener}` both add `{name}`"

@@ -17,7 +17,7 @@ use crate::node::Node;
 use crate::read::{Manager, Route, http_options};
 
 /// The `retry_on` conditions under which the upstream has not seen the request, so that a retry is
-/// safe. [`refused_streams`] reports the exception.
+/// safe. HAProxy is the exception: it can refuse a stream that it has passed on.
 const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
 
 /// The advice for an internal listener that may retry. It must set `x-envoy-max-retries` again,

@@ -1,43 +1,47 @@
-//! `latchkey check`: notes each guarded cluster that can use HTTP/2.
+//! `latchkey check`: finds guarded clusters that can use HTTP/2, if the filter cannot tell there
+//! whether a refused stream was sent.
 //!
-//! HTTP/2 promises that a refused stream was not processed (RFC 9113, section 8.7), so such a
-//! request may be sent again. Each graceful restart of a service depends on that. HAProxy breaks
-//! this promise, and Envoy's file does not show whether a cluster leads to HAProxy.
+//! A host that restarts gracefully refuses streams before it reads them, and sends no byte for them.
+//! HAProxy also refuses a stream after it has passed the request on. Only an internal listener can
+//! report the bytes, so elsewhere each refusal leaves a stuck key.
+
+use latchkey_core::config::{Execute, RuleMode};
+use latchkey_core::http::classify::RECEIVED_HEADER;
 
 use crate::checks::{Case, Findings, Lint, executing};
-use crate::node::Node;
-use crate::read::{HTTP_2, Inner, negotiates_protocol, protocol};
+use crate::read::{Inner, may_use_http2};
 
-const USE_HTTP1: &str = "if this cluster leads to HAProxy, replace its protocol with HTTP/1.1: \
-    `explicit_http_config: { http_protocol_options: {} }` in its HttpProtocolOptions, and no `h2` \
-    in `alpn_protocols`. Otherwise no change is needed";
+const MARKER: (&str, &str) = (RECEIVED_HEADER, "%UPSTREAM_WIRE_BYTES_RECEIVED%");
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
-    for rule in &case.config.rules {
-        let mut routes = case.routes(rule);
-        for manager in executing(case, rule) {
-            routes.extend(case.routes_in(manager, rule));
+    for rule in case.config.rules.iter().filter(|rule| rule.mode == RuleMode::Enforce) {
+        let listeners = executing(case, rule);
+        let mut routes = Vec::new();
+        for inner in listeners.iter().filter(|inner| !inner.sets("response_mutations", MARKER)) {
+            routes.extend(case.routes_in(inner, rule));
+        }
+        if listeners.is_empty() {
+            routes = case.routes(rule);
         }
 
+        let instead = if rule.execute == Execute::Attached {
+            "HTTP/1.1 for this cluster, or a rule that is not attached"
+        } else {
+            "run `latchkey envoy-config --into` without `direct` in the rule, or print and apply \
+             the manifests again"
+        };
         for cluster in routes.iter().flat_map(|route| case.gateway.clusters_of(route)) {
-            note(case, cluster, found);
+            let name = cluster.text("name").unwrap_or_default();
+            // Skip clusters that lead to an internal listener, or to Latchkey's own server.
+            let leaves_envoy = matches!(case.gateway.inner(name), Inner::Elsewhere(_));
+            if may_use_http2(cluster) && leaves_envoy && name != case.config.state.cluster {
+                let what = format!(
+                    "the cluster `{name}` can use HTTP/2, so a deploy of its service can leave \
+                     stuck keys"
+                );
+                let place = case.gateway.place(cluster.path(), None);
+                found.add(Lint::RefusedStreamUnknown, place, what, instead);
+            }
         }
     }
-}
-
-fn note(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
-    if protocol(cluster, HTTP_2).is_none() && !negotiates_protocol(cluster) {
-        return;
-    }
-
-    let name = cluster.text("name").unwrap_or_default();
-    // Skip clusters that lead to an internal listener, or to Latchkey's own server.
-    let leaves_envoy = matches!(case.gateway.inner(name), Inner::Elsewhere(_));
-    if !leaves_envoy || name == case.config.state.cluster {
-        return;
-    }
-
-    let what = format!("the cluster `{name}` can use HTTP/2, which is not safe towards HAProxy");
-    let place = case.gateway.place(cluster.path(), None);
-    found.add(Lint::RefusedStreamTrusted, place, what, USE_HTTP1);
 }

@@ -33,7 +33,7 @@ use crate::execution::hashes_by_address;
 use crate::input::InputError;
 use crate::node::Node;
 pub(super) use crate::read::is_generated;
-use crate::read::{EXECUTE_CLUSTER, Route, http_options};
+use crate::read::{EXECUTE_CLUSTER, Manager, Route, http_options};
 use crate::write::parts;
 
 /// Settings of the user's connection manager that its router follows.
@@ -75,15 +75,24 @@ pub(super) struct Listener {
     pub(super) obstacles: Vec<Obstacle>,
 }
 
-/// The name for a manager's internal listener: the one that it has, or else the first free one.
-/// `kept` has the names that other, unchanged Latchkey filters use.
+/// The name for a manager's internal listener. `kept` has the names that other, unchanged Latchkey
+/// filters use.
+///
+/// Under LDS, an open connection keeps its old filter, which calls the newest listener with that
+/// name. So the name must never pass to another listener or filter chain, and follows from them
+/// alone. Static listeners change only with a restart, so they can keep any name.
 pub(super) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String {
+    let identity = identity(target);
+    let derived = format!("{EXECUTE_CLUSTER}_{}", draining::stable_name(&identity));
+    if target.discovered_in().is_some() {
+        return derived;
+    }
+
     let gateway = target.gateway;
     let is_planned = |name: &str| {
         kept.iter().any(|other| other == name)
             || plan.inner.iter().any(|listener| listener.name == name)
     };
-
     let mut own = target.guard.into_iter().flat_map(rules::execute_clusters);
     if let Some(name) =
         own.find(|name| !is_planned(name) && gateway.cluster(name).is_some_and(is_generated))
@@ -91,19 +100,30 @@ pub(super) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String 
         return name;
     }
 
-    let listeners = gateway.listeners();
-    let listeners: Vec<_> = listeners.iter().filter_map(|listener| listener.text("name")).collect();
+    let is_taken = is_planned(EXECUTE_CLUSTER)
+        || gateway.cluster(EXECUTE_CLUSTER).is_some()
+        || gateway.listeners().iter().any(|other| other.text("name") == Some(EXECUTE_CLUSTER));
+    if is_taken { derived } else { EXECUTE_CLUSTER.to_owned() }
+}
 
-    let mut name = EXECUTE_CLUSTER.to_owned();
-    let mut number = 1;
-    while is_planned(&name)
-        || gateway.cluster(&name).is_some()
-        || listeners.contains(&name.as_str())
-    {
-        number += 1;
-        name = format!("{EXECUTE_CLUSTER}_{number}");
+/// What tells the target's listener and filter chain from all others. Each goes by its name. If that
+/// is missing or repeated, it goes by the connections that it takes.
+fn identity(target: &Target<'_>) -> String {
+    let Manager { listener, chain, .. } = target.manager;
+    let text = |field: Option<Node<'_>>| field.map(|it| it.value().to_string()).unwrap_or_default();
+    let of_listener = text(listener.get("name").or_else(|| listener.get("address")));
+
+    let name = chain.text("name").unwrap_or_default();
+    let chains = listener.items("filter_chains");
+    let is_default = chains.iter().all(|other| other.path() != chain.path());
+    let namesakes = chains.iter().filter(|other| other.text("name") == Some(name)).count();
+    if is_default {
+        format!("{of_listener} default")
+    } else if !name.is_empty() && namesakes == 1 {
+        format!("{of_listener} {name:?}")
+    } else {
+        format!("{of_listener} {}", text(chain.get("filter_chain_match")))
     }
-    name
 }
 
 impl Listener {

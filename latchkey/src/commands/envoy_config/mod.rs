@@ -109,7 +109,7 @@ pub struct EnvoyConfigArguments {
     pub config: Option<PathBuf>,
 
     /// The proxy in front of Envoy that overwrites the client ID header.
-    /// Envoy then lets that header in
+    /// Envoy then lets that header in, unless one of its own filters writes it
     #[arg(long, value_name = "NAME", requires = "setup", value_parser = NonEmptyStringValueParser::new())]
     client_header_set_by: Option<String>,
 

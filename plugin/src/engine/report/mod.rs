@@ -44,6 +44,8 @@ pub(super) struct Arrival {
     has_room: bool,
     /// Whether the client may get a final response before it is stored.
     may_answer_early: bool,
+    /// Whether Envoy's router has got the response, which is then paused in Envoy.
+    is_attached: bool,
     /// When the response arrived, by the estimate of the store's clock.
     at: Option<StoreTime>,
 }
@@ -127,7 +129,8 @@ impl Engine {
             rule.store.answer == AnswerWhen::AtOnce && execution.lease.is_valid(now_us);
 
         let at = self.clock.at(now_us).map(StoreTime);
-        Some(Arrival { is_whole, has_room, may_answer_early, at })
+        let is_attached = *execution.execute(rule) == Execute::Attached;
+        Some(Arrival { is_whole, has_room, may_answer_early, is_attached, at })
     }
 }
 
@@ -302,8 +305,11 @@ impl Execution {
         // After an internal redirect, an earlier hop has reached an upstream in any case.
         let was_never_sent =
             matches!(result, CallResult::NotDispatched) && !self.internal_redirect.has_happened();
-        let origin =
-            if was_never_sent { Origin::NeverSent } else { origin(route(rule), &response) };
+        let origin = if was_never_sent {
+            Origin::NeverSent
+        } else {
+            origin(route(self.execute(rule)), &response)
+        };
         let terms = Terms { on_ambiguous, ..self.claim.terms };
         let meaning = rule.meaning_under(&terms, origin, &response);
 
@@ -384,10 +390,10 @@ pub(super) fn timeout_may_invite_retry(rule: &Rule) -> bool {
     !rule.passes_without_state()
 }
 
-/// How a rule's calls reach the upstream, which decides how to tell Envoy's own errors from the
+/// How calls reach the upstream, which decides how to tell Envoy's own errors from the
 /// upstream's responses. With `Internal`, the request passes a router that names who has answered.
-pub(super) fn route(rule: &Rule) -> Route {
-    match &rule.execute {
+pub(super) const fn route(execute: &Execute) -> Route {
+    match execute {
         Execute::Detached { to: ExecuteTo::Direct, .. } => Route::Direct,
         Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => Route::Internal,
     }

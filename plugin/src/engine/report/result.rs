@@ -5,7 +5,7 @@
 //! paused in Envoy. A *tombstone* is an outcome of which only the status and `Location` are stored.
 //! A *hint* is the headers that tell a client whether to retry.
 
-use latchkey_core::config::{Execute, Rule};
+use latchkey_core::config::Rule;
 use latchkey_core::http::hint::Hint;
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::FailKind;
@@ -49,13 +49,12 @@ impl ExecutionResult {
         let body_to_store = if can_keep_body { Some(&mut body) } else { None };
         let outcome = responses::outcome(status, headers, body_to_store, &rule.store);
 
-        let response = match rule.execute {
-            Execute::Attached => FreshResponse::PausedInEnvoy { hint: None },
-            Execute::Detached { .. } => {
-                let is_body_in_outcome = matches!(outcome, Outcome::Response(_));
-                let response = HttpResponse::fresh(status, headers, body, &rule.responses);
-                FreshResponse::FromFilter { response, is_body_in_outcome }
-            }
+        let response = if arrival.is_attached {
+            FreshResponse::PausedInEnvoy { hint: None }
+        } else {
+            let is_body_in_outcome = matches!(outcome, Outcome::Response(_));
+            let response = HttpResponse::fresh(status, headers, body, &rule.responses);
+            FreshResponse::FromFilter { response, is_body_in_outcome }
         };
         Self { report: Report::Complete(outcome), response }
     }
@@ -69,11 +68,10 @@ impl ExecutionResult {
         rule: &Rule,
         arrival: Arrival,
     ) -> Self {
-        let response = match rule.execute {
-            Execute::Attached => FreshResponse::PausedInEnvoy { hint: None },
-            Execute::Detached { .. } => {
-                from_filter(HttpResponse::fresh(status, headers, body, &rule.responses))
-            }
+        let response = if arrival.is_attached {
+            FreshResponse::PausedInEnvoy { hint: None }
+        } else {
+            from_filter(HttpResponse::fresh(status, headers, body, &rule.responses))
         };
 
         let (status, retry_after_us) = match kind {

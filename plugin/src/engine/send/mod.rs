@@ -45,8 +45,9 @@ impl Engine {
 
         execution.called_us = now_us;
         // Decide whether the call may stay open after the rule's timeout, to get a late response.
+        let execute = execution.execute(rule);
         execution.listening =
-            self.allowance.admit(id, rule, self.config.limits.listening_max, now_us);
+            self.allowance.admit(id, execute, self.config.limits.listening_max, now_us);
         execution.key_echo = execution.key_echo_for(&request, rule).map(Box::new);
 
         match execution.command_to_send(request, rule, id) {
@@ -56,7 +57,7 @@ impl Engine {
                 out.push(Command::Count(metric));
 
                 if let Command::CallUpstream { call, .. } = &command
-                    && let Execute::Detached { timeout_ms, .. } = rule.execute
+                    && let Execute::Detached { timeout_ms, .. } = *execute
                 {
                     self.kept_calls.keep(id, call, timeout_ms, now_us);
                 }
@@ -132,7 +133,7 @@ impl Execution {
         // Disable Envoy's retries, both for a forwarded request and for the filter's own HTTP call.
         our_headers.push(owned_header(SENT_ONCE));
 
-        match (request.send, &rule.execute) {
+        match (request.send, self.execute(rule)) {
             (
                 Send::Detached { mut headers, body },
                 Execute::Detached { timeout_ms, listen_ms, .. },

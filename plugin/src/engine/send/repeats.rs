@@ -80,7 +80,7 @@ impl Engine {
         if matches!(result, CallResult::Ended { status: Some(500..), .. })
             && let Some(execution) = self.executions.get(&id)
             && let Some(rule) = self.config.rules.get(execution.rule)
-            && is_refused_by_host(route(rule), &result.facts())
+            && is_refused_by_host(route(execution.execute(rule)), &result.facts())
             && let Some(kept) = self.kept_calls.by_execution.get_mut(&id)
             && let Some(pause_us) = PAUSES_US.get(kept.repeats)
         {

@@ -96,7 +96,7 @@ fn each_direct_call_needs_its_own_proof() {
     for (answer, is_proof) in [
         (reset("local connection failure"), true),
         (reset("connection timeout"), true),
-        (reset("remote refused stream reset"), true),
+        (reset("remote refused stream reset"), false),
         (reset("overflow"), false),
         (reset("connection termination"), false),
         (reset("remote reset"), false),
@@ -134,6 +134,7 @@ fn each_call_through_an_internal_listener_needs_its_own_proof() {
         let mut headers = vec![
             ("x-latchkey-details".to_owned(), details.clone().into()),
             ("x-latchkey-attempts".to_owned(), attempts.into()),
+            ("x-latchkey-received".to_owned(), "0".into()),
         ];
         headers.extend(is_redirected.then(|| ("x-latchkey-redirected".to_owned(), "http".into())));
         let answer = CallResult::Ended { status: Some(503), headers, body: text.clone().into() };

@@ -144,6 +144,7 @@ impl Running {
         // The client may need errors as gRPC-Web, Connect or HTML.
         let mut translated = shared.translate_error(stream, response);
         let response = translated.as_mut().unwrap_or(response);
+        let has_route_headers = shared.take_reply_headers(stream).is_some() && !response.is_problem;
         let is_paused = shared.remove_stream(stream) == Some(RequestState::ResponsePaused);
         shared.save_content_type(stream, response);
         access_log::set_outcome(host, response.outcome, attempt);
@@ -152,7 +153,11 @@ impl Running {
         if is_paused {
             reply::replace(host, response);
         } else {
-            reply::send_with(host, response, |sent| shared.save_replay_headers(stream, sent));
+            reply::send_with(host, response, |sent| {
+                if has_route_headers {
+                    shared.save_reply_headers(stream, sent.headers.clone());
+                }
+            });
         }
     }
 

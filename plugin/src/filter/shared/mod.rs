@@ -94,8 +94,8 @@ pub(super) struct Shared {
     requests: RefCell<IdMap<RequestState>>,
     /// The content types to restore on local replies, by stream. Envoy changes some of them.
     content_types: RefCell<IdMap<ContentType>>,
-    /// The headers of replays that are on their way through later filters, by stream.
-    replay_headers: RefCell<IdMap<HeaderLines>>,
+    /// The headers of the filter's replies that the route may repeat, by stream.
+    reply_headers: RefCell<IdMap<HeaderLines>>,
     /// The guarded streams whose clients need errors as gRPC-Web, Connect or HTML. Saved early,
     /// because later filters change the request's headers.
     readers: RefCell<IdMap<Reader>>,
@@ -164,7 +164,7 @@ impl Shared {
             worker,
             requests: RefCell::default(),
             content_types: RefCell::default(),
-            replay_headers: RefCell::default(),
+            reply_headers: RefCell::default(),
             readers: RefCell::default(),
             recipients: RefCell::default(),
             memory: RefCell::default(),
@@ -188,7 +188,7 @@ impl Shared {
     /// request.
     pub(super) fn remove_stream(&self, stream: u32) -> Option<RequestState> {
         let _ = self.take_content_type(stream);
-        let _ = self.take_replay_headers(stream);
+        let _ = self.take_reply_headers(stream);
         if let Ok(mut readers) = self.readers.try_borrow_mut() {
             readers.remove(&stream);
         }

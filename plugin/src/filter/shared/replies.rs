@@ -83,18 +83,21 @@ impl Shared {
         self.content_types.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    /// Saves a replay's headers if any rule sends requests through Envoy's router (attached mode),
-    /// to remove the duplicate headers that the route and later filters add.
-    pub(in crate::filter) fn save_replay_headers(&self, stream: u32, response: &HttpResponse) {
-        if self.has_attached_rule
-            && !response.is_problem
-            && let Ok(mut replay_headers) = self.replay_headers.try_borrow_mut()
-        {
-            replay_headers.insert(stream, response.headers.clone());
+    /// Notes that the service's responses for `stream` already have the headers that its route adds.
+    /// Envoy adds them to the filter's reply again.
+    pub(in crate::filter) fn expect_route_headers(&self, stream: u32) {
+        self.save_reply_headers(stream, HeaderLines::new());
+    }
+
+    /// Saves the `headers` with which the filter answers `stream`, so that it can remove repeats.
+    pub(in crate::filter) fn save_reply_headers(&self, stream: u32, headers: HeaderLines) {
+        if let Ok(mut reply_headers) = self.reply_headers.try_borrow_mut() {
+            reply_headers.insert(stream, headers);
         }
     }
 
-    pub(in crate::filter) fn take_replay_headers(&self, stream: u32) -> Option<HeaderLines> {
-        self.replay_headers.try_borrow_mut().ok()?.remove(&stream)
+    /// `None` unless the stream [expects its route's headers](Self::expect_route_headers).
+    pub(in crate::filter) fn take_reply_headers(&self, stream: u32) -> Option<HeaderLines> {
+        self.reply_headers.try_borrow_mut().ok()?.remove(&stream)
     }
 }

@@ -18,6 +18,9 @@ impl Stream {
     pub fn on_log(&mut self) {
         let Some(shared) = self.shared.clone() else { return };
 
+        if let Some(effect) = self.effect.take() {
+            shared.metrics.add_open_requests(effect, -1);
+        }
         self.release_body_charge();
         if let StreamState::Choosing(_) = self.state {
             shared.uploads.take(self.id);

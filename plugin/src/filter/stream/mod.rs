@@ -31,6 +31,7 @@ use latchkey_core::request::misses::Missed;
 
 use self::response::Response;
 use super::host::{Host, Map};
+use super::metrics::Effect;
 use super::observations::BodyCopy;
 use super::shared::{REDIRECT_MARKER, RequestState, Sent, Shared};
 use crate::request::Plan;
@@ -90,8 +91,8 @@ pub struct Stream {
     held_body: Option<Vec<u8>>,
     /// Whether the request has an `Origin` header, so that its response needs CORS headers.
     has_origin: bool,
-    /// Whether the request's rule uses attached mode, in which Envoy's router sends the request.
-    is_attached: bool,
+    /// Set while the request counts in a gauge of open requests.
+    effect: Option<Effect>,
     /// Set for a webhook event: the report to send if it is rejected, or is replayed for another
     /// body.
     event: Option<Box<events::Event>>,
@@ -115,7 +116,7 @@ impl Stream {
             charged_bytes: None,
             held_body: None,
             has_origin: false,
-            is_attached: false,
+            effect: None,
             event: None,
             reader: None,
             rule: None,

@@ -7,7 +7,7 @@
 //! upstream or answers it. A *plan* is what the headers have shown of such a request, such as its
 //! rule and client.
 
-use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
+use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode, Target};
 use latchkey_core::http::retry_after::Backoff;
 use latchkey_core::request::find_key::Arrived;
 use latchkey_core::request::headers::{NO_PER_TRY_TIMEOUT, is_spoofed};
@@ -19,6 +19,7 @@ use super::{BodyProgress, Stream, StreamState, choosing};
 use crate::engine::Input;
 use crate::filter::headers::disable_retries;
 use crate::filter::host::{Buffer, Map, Turn, read_buffer};
+use crate::filter::metrics::Effect;
 use crate::filter::results::Attribution;
 use crate::filter::shared::{RequestState, Sent, Shared};
 use crate::filter::{access_log, reply};
@@ -48,10 +49,15 @@ impl Stream {
             });
         }
 
+        let has_unsafe_method = headers.first(":method").is_some_and(Target::is_unsafe_method);
         let attributes = HostAttributes(self.host.as_ref());
         let arrived = if end_of_stream { Arrived::Whole } else { Arrived::Headers };
         let body = BodySoFar { arrived, bytes: &[] };
         let admission = request::admit_with(&shared.config, headers, &attributes, body);
+        let is_safe = !has_unsafe_method && matches!(admission.decision, Decision::Pass);
+        let effect = if is_safe { Effect::Safe } else { Effect::Unsafe };
+        shared.metrics.add_open_requests(effect, 1);
+        self.effect = Some(effect);
 
         let progress = BodyProgress { buffered: 0, passed: None, is_whole: end_of_stream };
         self.apply_admission(&shared, admission, progress)
@@ -217,23 +223,19 @@ impl Stream {
     fn guard(
         &mut self,
         shared: &Shared,
-        plan: Box<Plan>,
+        mut plan: Box<Plan>,
         rule: &Rule,
         progress: &BodyProgress,
     ) -> Turn {
-        // Only a rule whose own call goes straight to the route's cluster needs that cluster's
-        // name.
-        let cluster = match &rule.execute {
-            Execute::Detached { to: ExecuteTo::Direct, .. } => {
-                let Some(cluster) = route_cluster(self.host.as_ref()) else {
-                    // Let the request pass: its route is a redirect or a direct response, so it
-                    // reaches no upstream.
-                    return self.pass();
-                };
-                Some(cluster)
-            }
-            Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => None,
-        };
+        // A direct call needs the route's cluster. A route without one refuses or redirects the
+        // request, so let Envoy's router answer. The request still needs its claim: a paid key gets
+        // its replay, and after a script has changed the path, the router may find a cluster.
+        let mut cluster = None;
+        if let Execute::Detached { to: ExecuteTo::Direct, .. } = rule.execute {
+            cluster = route_cluster(self.host.as_ref());
+            plan.is_attached = cluster.is_none();
+        }
+
         // A misconfigured Envoy never shows the body of a paused request, which would then hang.
         if !progress.is_whole
             && shared.body_watchdog.watch(self.host.as_ref(), self.id, plan.rule()).is_err()
@@ -246,8 +248,10 @@ impl Stream {
         if let Some(reader) = self.reader {
             shared.save_reader(self.id, reader);
         }
-        self.is_attached = rule.execute == Execute::Attached;
-        if self.has_origin && self.is_attached {
+        if plan.is_attached || plan.has_shared_routes() {
+            shared.expect_route_headers(self.id);
+        }
+        if self.has_origin && plan.is_attached {
             reply::save_cors_origin(self.host.as_ref());
         }
 

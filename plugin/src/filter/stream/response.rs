@@ -59,7 +59,7 @@ impl Stream {
                     RequestState::Waiting | RequestState::ResponsePaused | RequestState::Ending,
                 )
                 | None => {
-                    self.fix_replay_headers(shared);
+                    self.remove_repeated_route_headers(shared);
                     self.restore_content_type(shared);
                 }
             }
@@ -108,13 +108,9 @@ impl Stream {
         self.host.add_header(Map::ResponseHeaders, expose_name, expose_value.as_bytes());
     }
 
-    /// Removes the headers that the route has added to a replay a second time. Needed only if
-    /// Envoy's router sends the requests (attached mode), because only then does the stored
-    /// response include the route's headers.
-    fn fix_replay_headers(&self, shared: &Shared) {
-        if let Some(original) = shared.take_replay_headers(self.id)
-            && self.is_attached
-        {
+    /// Removes the headers that the route has added a second time to the filter's own response.
+    fn remove_repeated_route_headers(&self, shared: &Shared) {
+        if let Some(original) = shared.take_reply_headers(self.id) {
             reply::remove_duplicate_headers(self.host.as_ref(), &original);
         }
     }

@@ -14,6 +14,8 @@ pub struct Upstream {
     /// `%RESPONSE_CODE_DETAILS%`.
     pub details: &'static str,
     pub attempts: u64,
+    /// `%UPSTREAM_WIRE_BYTES_RECEIVED%` of a response that Envoy makes itself.
+    pub received: u64,
     /// Whether the request may have been executed.
     pub executed: bool,
     /// Whether the connection ends in the middle of the body.
@@ -33,12 +35,19 @@ impl Upstream {
         let headers = vec![pair("x-envoy-upstream-service-time", b"1")];
         let (body, details) = (body.to_vec(), "via_upstream");
         let status = Some(status);
-        Self { status, headers, body, details, attempts: 1, executed: true, breaks: false }
+        Self { status, headers, body, details, attempts: 1, executed: true, ..Self::default() }
     }
 
     pub fn unreachable() -> Self {
         let details = "upstream_reset_before_response_started{remote_connection_failure}";
         Self::local(503, "remote connection failure", details, false)
+    }
+
+    /// A host refuses an HTTP/2 stream: by GOAWAY before the request, or as HAProxy does after it.
+    pub fn refused_stream(executed: bool) -> Self {
+        let details = "upstream_reset_before_response_started{remote_refused_stream_reset}";
+        let received = if executed { 13 } else { 0 };
+        Self { received, ..Self::local(503, "remote refused stream reset", details, executed) }
     }
 
     pub fn terminated() -> Self {
@@ -109,6 +118,7 @@ impl Upstream {
             Manner::Cluster => {
                 pairs.push(pair("x-latchkey-details", self.details.as_bytes()));
                 pairs.push(pair("x-latchkey-attempts", self.attempts.to_string().as_bytes()));
+                pairs.push(pair("x-latchkey-received", self.received.to_string().as_bytes()));
             }
         }
         pairs

@@ -11,7 +11,6 @@ use super::settings::Settings;
 use super::world::World;
 use super::{invariants, server};
 use crate::bytes::Bytes;
-use crate::envoy::Manner;
 use crate::envoy::gateway::Gateway;
 use crate::envoy::host::{Call, Faults};
 use crate::envoy::stream::{Model, pair};
@@ -90,9 +89,8 @@ fn open(gateway: &mut Gateway, settings: Settings, bytes: &mut Bytes<'_>) {
     let path = if flag(0) && flag(1) { "/other" } else { "/payments?a=1" };
     let cluster = (!(flag(3) && flag(4))).then_some("upstream");
     let cluster = if flag(5) && flag(6) { cluster.map(|_| "nowhere") } else { cluster };
-    let nowhere = settings.manner == Manner::Direct && cluster.is_none();
     let optional = key.is_none() && settings.passes;
-    let is_guarded = path != "/other" && !nowhere && !optional;
+    let is_guarded = path != "/other" && !optional;
     for _ in 0..if settings.crowds { CROWD } else { 1 } {
         let mut model = Model { cluster, is_guarded, ..Model::post(path, key) };
         if flag(2) {

@@ -65,6 +65,10 @@ spec:
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.http.original_ip_detection.custom_header.v3.CustomHeaderConfig
                   header_name: latchkey-context-address
+                  allow_extension_to_set_address_as_trusted: true
+              # The first listener has removed what an external client may not send. Doing that again would remove
+              # the `internal_only_headers` that your filters have set since.
+              internal_address_config: { cidr_ranges: [ { address_prefix: 0.0.0.0, prefix_len: 0 }, { address_prefix: "::", prefix_len: 0 } ] }
               http_filters:
               - name: latchkey_execute
                 typed_config:
@@ -82,6 +86,7 @@ spec:
                     response_mutations:
                     - append: { header: { key: x-latchkey-details, value: "%RESPONSE_CODE_DETAILS%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     - append: { header: { key: x-latchkey-attempts, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                    - append: { header: { key: x-latchkey-received, value: "%UPSTREAM_WIRE_BYTES_RECEIVED%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     # Only present after a redirect, which starts the count of attempts again.
                     - append: { header: { key: x-latchkey-redirected, value: "%REQ(X-ENVOY-ORIGINAL-URL):4%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
               # A route can set a header from what the first listener has verified, such as a JWT claim. If the value were
@@ -89,6 +94,7 @@ spec:
               - name: latchkey_context_restore
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+                  clear_route_cache: false
                   default_source_code:
                     inline_string: |
                       local routes_ignore_certificates = false
@@ -105,6 +111,12 @@ spec:
                         end
                         return fields
                       end
+                      local function swap(headers, values)
+                        for name, value in pairs(values) do
+                          values[name] = headers:get(name) or false
+                          if value then headers:replace(name, value) else headers:remove(name) end
+                        end
+                      end
                       local function restore(request)
                         local headers = request:headers()
                         local saved = assert(headers:get("latchkey-context"), "latchkey_context_save did not run")
@@ -117,9 +129,16 @@ spec:
                             request:streamInfo():dynamicMetadata():set(namespace, name, value)
                           end
                         end
-                        -- Envoy then chooses the route again, now with the metadata.
                         headers:remove("latchkey-context")
                         headers:remove("latchkey-context-address")
+                        -- Choose the route again, now with the metadata and the client's own headers. Then put the call's headers back.
+                        local own = context.headers or {}
+                        local is_internal = own["x-envoy-internal"] or false
+                        swap(headers, own)
+                        request:clearRouteCache()
+                        request:metadata()
+                        own["x-envoy-internal"] = is_internal
+                        swap(headers, own)
                       end
                       function envoy_on_request(request)
                         local is_restored, why = pcall(restore, request)

@@ -6,7 +6,7 @@ kind: EnvoyFilter
 metadata:
   name: latchkey
   namespace: istio-ingress
-  # No route names the state, so Istio could leave its cluster out.
+  # No route names the server, so Istio could leave its cluster out.
   annotations: { envoyfilter.istio.io/referenced-services: latchkey.latchkey.svc.cluster.local }
 spec:
   targetRefs: [ { group: gateway.networking.k8s.io, kind: Gateway, name: gateway } ]
@@ -108,14 +108,26 @@ spec:
                 end
                 return words
               end
+              -- The filter's call lacks the client's own value of these headers. `false` stands for a missing one.
+              local dropped = " connect-timeout-ms expect grpc-timeout proxy-authorization te transfer-encoding "
+              local function replaced(headers)
+                local found = { ["accept-encoding"] = false, ["content-length"] = false, ["idempotency-key"] = false, ["x-envoy-internal"] = false }
+                for name in pairs(headers) do
+                  if found[name] ~= nil or name:find("^x%-envoy%-") or dropped:find(" " .. name .. " ", 1, true) then
+                    found[name] = headers:get(name)
+                  end
+                end
+                return found
+              end
               function envoy_on_request(request)
                 local headers, stream = request:headers(), request:streamInfo()
                 headers:remove("latchkey-context")
                 local address = stream:downstreamRemoteAddress():gsub(":%d+$", ""):gsub("[%[%]]", "")
-                headers:replace("latchkey-context-address", address)
+                -- As in x-forwarded-for, a Unix socket counts as loopback.
+                headers:replace("latchkey-context-address", address:match("^[%x.:]+$") or "127.0.0.1")
                 local tls = stream:downstreamSslConnection()
                 local has_certificate = tls ~= nil and tls:peerCertificatePresented()
-                local context = { metadata = stream:dynamicMetadata(), has_certificate = has_certificate }
+                local context = { metadata = stream:dynamicMetadata(), has_certificate = has_certificate, headers = replaced(headers) }
                 headers:replace("latchkey-context", table.concat(write(context, {}), ","))
               end
   # Just before the router: authentication and authorisation come first.

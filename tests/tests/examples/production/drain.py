@@ -27,8 +27,9 @@ class Gateway(Shop):
         with self.file.open("a") as file:
             file.writelines(f"{name}: {json.dumps(value)}\n" for name, value in fields.items())
 
-    def hide(self, prefix):
-        self.add_to_file(stats_config={"stats_matcher": {"exclusion_list": {"patterns": [{"prefix": prefix}]}}})
+    def hide(self, prefixes):
+        patterns = [{"prefix": prefix} for prefix in prefixes]
+        self.add_to_file(stats_config={"stats_matcher": {"exclusion_list": {"patterns": patterns}}})
 
     def begin(self, key):
         """Returns once the service has the request."""
@@ -95,6 +96,17 @@ def enforcing():
         gateway.drain()
         with gateway.server.expecting():
             gateway.restart_envoy("late")
+
+
+def subscriber():
+    with Gateway("enforce") as gateway:
+        gateway.restart_envoy()
+        with gateway.server.closed():
+            call = Call(gateway.port, "GET /v1/payments", None, {"authorization": f"Bearer {gateway.login}"})
+            until("the service has the request", lambda: gateway.server.received)
+            until("drained", lambda: gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin} --timeout 2s", None).returncode == 0)
+            assert ": 1" in Call(gateway.admin, "GET /stats?filter=upstream_rq_active").response().text, "the request has ended"
+        expect(call.response().status, 201)
 
 
 def open_connection():
@@ -194,10 +206,11 @@ def without_gauges():
         gateway.run(f"drain --envoy 127.0.0.1:{gateway.server.server_port}", 3, "not Envoy's admin endpoint")
 
         whole = gateway.file.read_text()
-        for hidden in "wasmcustom", "wasmcustom.latchkey_workers_reporting", "http.":
+        for hidden in ["wasmcustom"], ["wasmcustom.latchkey_workers_reporting"], ["http."]:
             gateway.hide(hidden)
             gateway.restart_envoy()
-            gateway.expect_unfinished("stats_matcher")
+            gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin} --stop", 3, "stats_matcher")
+            expect(Call(gateway.admin, "GET /ready").response().status, 200)
             gateway.file.write_text(whole)
 
         gateway.run("envoy-config --into envoy.yaml --remove --write")

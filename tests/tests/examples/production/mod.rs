@@ -150,6 +150,11 @@ async fn an_open_connection_pays_through_the_internal_listener_of_a_drained_envo
 }
 
 #[tokio::test]
+async fn a_drain_does_not_wait_for_an_open_get() -> anyhow::Result<()> {
+    run("drain.py", "subscriber").await
+}
+
+#[tokio::test]
 async fn a_drain_that_stops_envoy_leaves_no_idle_connection_open() -> anyhow::Result<()> {
     run("drain.py", "stopping").await
 }

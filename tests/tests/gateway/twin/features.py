@@ -123,7 +123,7 @@ RETRIES = [
     Feature("unsent", OK * 6, files=DETACHED, **ONE_GONE),
     Feature("unsent_large", OK * 2, files=DETACHED, **ONE_GONE, body_bytes=900_000),
     Feature("unsent_attached", OK * 2, [201, 503], ("attached",), files=("attached",), hosts="a gone", action=SAFE),
-    Feature("goaway", OK * 4, rows=("counters",), files=DETACHED, hosts="goaway", action=SAFE,
+    Feature("goaway", OK * 4, rows=("counters",), files=("full",), hosts="goaway", action=SAFE,
             cluster=http_options(explicit_http_config={"http2_protocol_options": {}})),
     Feature("all_gone", [503] * 2, rows=("messages", "counters"), files=DETACHED, hosts="gone", action=SAFE,
             headers=SAME_KEY, is_random=True),

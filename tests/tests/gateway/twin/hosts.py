@@ -5,6 +5,7 @@
     broken    answers 500
     sick      answers 503, also to health checks
     goaway    speaks HTTP/2, and refuses the second request of each connection
+    refusing  speaks HTTP/2, and refuses each request after it has run, as HAProxy can
 
 Any other name is a healthy host.
 """
@@ -18,7 +19,8 @@ import time
 
 from stage import Handler, Message
 
-DATA, HEADERS, SETTINGS, GOAWAY = 0, 1, 4, 7
+DATA, HEADERS, RST_STREAM, SETTINGS, GOAWAY = 0, 1, 3, 4, 7
+REFUSED_STREAM = 7
 END_STREAM = ACK = 1
 END_HEADERS = 4
 
@@ -72,6 +74,10 @@ class Http2(socketserver.StreamRequestHandler):
                 payload = self.rfile.read(int.from_bytes(head[:3], "big"))
                 if kind == SETTINGS and not flags & ACK:
                     self.send(SETTINGS, ACK, 0)
+                elif self.server.name == "refusing":
+                    if kind == DATA and flags & END_STREAM:
+                        self.server.received[payload.decode()].append((self.server.name, Message("HTTP/2", [], payload)))
+                        self.send(RST_STREAM, 0, stream, REFUSED_STREAM.to_bytes(4, "big"))
                 elif kind == HEADERS and stream > 1:
                     self.send(GOAWAY, 0, 0, (1).to_bytes(4, "big") + bytes(4))
                 elif kind == DATA and stream == 1:
@@ -89,7 +95,7 @@ def start(rig, name, received):
     """Returns the host's port. `received` gets a host's name and a request, for each time that a call arrives."""
     if name == "gone":
         return rig.reserve_port()
-    server = Server(("127.0.0.1", 0), Http2 if name == "goaway" else Http1)
+    server = Server(("127.0.0.1", 0), Http2 if name in ("goaway", "refusing") else Http1)
     server.name, server.received = name, received
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return server.server_port

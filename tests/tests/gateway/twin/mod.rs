@@ -62,6 +62,27 @@ fn large_payments_pass_a_listener_that_keeps_its_small_buffers() -> anyhow::Resu
 }
 
 #[test]
+fn a_stream_that_is_refused_after_its_request_runs_once_in_each_mode() -> anyhow::Result<()> {
+    output(&mut script("refused_streams.py", Vec::new())?).map(drop)
+}
+
+#[test]
+fn a_stream_that_is_refused_after_its_request_runs_once_in_the_oldest_envoy() -> anyhow::Result<()>
+{
+    output(script("refused_streams.py", Vec::new())?.arg("--envoy").arg(envoy("1.36.4")?)).map(drop)
+}
+
+#[test]
+fn a_guarded_request_takes_its_usual_route() -> anyhow::Result<()> {
+    output(&mut script("routing.py", Vec::new())?).map(drop)
+}
+
+#[test]
+fn a_guarded_request_takes_its_usual_route_in_the_oldest_envoy() -> anyhow::Result<()> {
+    output(script("routing.py", Vec::new())?.arg("--envoy").arg(envoy("1.36.4")?)).map(drop)
+}
+
+#[test]
 fn payments_follow_changes_in_files_with_rds() -> anyhow::Result<()> {
     output(script("control_plane.py", Vec::new())?.arg("--form=files")).map(drop)
 }

@@ -42,7 +42,7 @@ fn caddy_repeats_no_request_by_default() -> anyhow::Result<()> {
 
 /// HAProxy comes from Debian's package, which CONTRIBUTING.md lists for a release.
 #[test]
-fn haproxy_repeats_no_request_over_http1() -> anyhow::Result<()> {
+fn haproxy_repeats_no_request() -> anyhow::Result<()> {
     if !can_run(&["haproxy", "-v"], "HAProxy") {
         return Ok(());
     }
