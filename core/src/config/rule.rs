@@ -171,7 +171,8 @@ pub enum KeyScope {
     Client,
     /// Within a client, method and path. The same key at another endpoint is another operation.
     Endpoint,
-    /// Within a client, method, host, path and query.
+    /// Within a client, method, host, path and query. The query counts as it is written, so another
+    /// order of its parameters is another operation.
     Url,
 }
 

@@ -41,7 +41,7 @@ pub use observed::{decode_run, encode_run};
 pub use old_records::FirstRecord;
 pub use operations::{decode_operation, encode_operation};
 pub use prost::Message;
-pub use replies::{decode_result, encode_reply};
+pub use replies::{STOPPED_BY_LOSS, decode_result, encode_reply};
 pub use stored::{decode_record, decode_stored, encode_placeholder, encode_record, is_placeholder};
 
 pub use crate::bounds::{CANDIDATES_MAX, CLAIM_CANDIDATES_MAX, PREVIOUS_MAX};

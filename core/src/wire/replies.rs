@@ -15,6 +15,10 @@ use crate::budget::Budget;
 use crate::operation::{Claimed, Detour, Reply, Verdict};
 use crate::record::order::OrderDigest;
 
+/// What a gateway logs for [`Reply::Suspended`].
+pub const STOPPED_BY_LOSS: &str = "the store has lost data, so no request runs until an operator \
+                                   has looked. See `latchkey store check`";
+
 /// Encodes the server's reply to a filter. A reply that is meant for an operator becomes `Failed`.
 #[must_use]
 pub fn encode_reply(reply: Reply) -> wire::Result {
@@ -33,10 +37,8 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
         Reply::Gone => wire::result::Kind::Gone(wire::Gone {}),
         Reply::Void => wire::result::Kind::Void(wire::Void {}),
         Reply::Suspended => wire::result::Kind::Failed(wire::Failed {
-            why: "the store has lost data, so no request runs until an operator has looked. See \
-                  `latchkey store check`"
-                .to_owned(),
-            ..wire::Failed::default()
+            why: STOPPED_BY_LOSS.to_owned(),
+            code: wire::FailureCode::StoreLoss.into(),
         }),
         Reply::Full => wire::result::Kind::Failed(wire::Failed {
             why: "the rule has `stranger_keys_max` held events. Decide some of them".to_owned(),
@@ -110,6 +112,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
         wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
         wire::result::Kind::Failed(failed) => match failed.code() {
             wire::FailureCode::RuleFull => Reply::Full,
+            wire::FailureCode::StoreLoss => Reply::Suspended,
             wire::FailureCode::ServerTooOld | wire::FailureCode::Unspecified => {
                 return Ok(OperationResult::Failed(failed.why));
             }
@@ -234,18 +237,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_rule_is_recognised_by_its_code_and_not_by_its_text() {
+    fn a_full_rule_and_a_loss_are_recognised_by_their_codes_and_not_by_their_texts() {
         let read = |failed| {
             let kind = Some(wire::result::Kind::Failed(failed));
             decode_result(wire::Result { kind, ..wire::Result::default() }).unwrap()
         };
-        let Some(wire::result::Kind::Failed(sent)) = encode_reply(Reply::Full).kind else {
-            panic!("no failure")
-        };
-        let reworded = wire::Failed { why: "reworded".to_owned(), ..sent.clone() };
-        assert_eq!(read(reworded), OperationResult::Reply(Reply::Full));
+        for reply in [Reply::Full, Reply::Suspended] {
+            let Some(wire::result::Kind::Failed(sent)) = encode_reply(reply.clone()).kind else {
+                panic!("no failure")
+            };
+            let reworded = wire::Failed { why: "reworded".to_owned(), ..sent.clone() };
+            assert_eq!(read(reworded), OperationResult::Reply(reply));
 
-        let why = sent.why.clone();
-        assert_eq!(read(wire::Failed { code: 99, ..sent }), OperationResult::Failed(why));
+            let why = sent.why.clone();
+            assert_eq!(read(wire::Failed { code: 99, ..sent }), OperationResult::Failed(why));
+        }
     }
 }

@@ -1159,6 +1159,8 @@ pub enum FailureCode {
     RuleFull = 1,
     /// The operation's `needs_protocol` is above the server's version. Nothing has changed.
     ServerTooOld = 2,
+    /// The store has lost data, and the claim heeds that. Nothing has changed, and asking again does not help.
+    StoreLoss = 3,
 }
 impl FailureCode {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1170,6 +1172,7 @@ impl FailureCode {
             Self::Unspecified => "FAILURE_CODE_UNSPECIFIED",
             Self::RuleFull => "FAILURE_CODE_RULE_FULL",
             Self::ServerTooOld => "FAILURE_CODE_SERVER_TOO_OLD",
+            Self::StoreLoss => "FAILURE_CODE_STORE_LOSS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1178,6 +1181,7 @@ impl FailureCode {
             "FAILURE_CODE_UNSPECIFIED" => Some(Self::Unspecified),
             "FAILURE_CODE_RULE_FULL" => Some(Self::RuleFull),
             "FAILURE_CODE_SERVER_TOO_OLD" => Some(Self::ServerTooOld),
+            "FAILURE_CODE_STORE_LOSS" => Some(Self::StoreLoss),
             _ => None,
         }
     }

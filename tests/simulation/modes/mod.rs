@@ -2,14 +2,15 @@
 //!
 //! `forecasts` plays one history in both modes. `lives` switches between them, and has operators and restores.
 //! `sessions` has tabs under `one_at_a_time`, and `repeats` a shop that charges each of them. `conditions` has
-//! bodies and responses that are hard to read. `moves` has a store that has moved, and `not_done` a proxy that
-//! calls each response not done. `renames` has gateways that name clients in two ways, and `callers` one
-//! client for all.
+//! bodies and responses that are hard to read. `moves` has a store that has moved, `losses` one that has lost
+//! data, and `not_done` a proxy that calls each response not done. `renames` has gateways that name clients in
+//! two ways, and `callers` one client for all.
 
 mod callers;
 mod conditions;
 mod forecasts;
 mod lives;
+mod losses;
 mod moves;
 mod not_done;
 mod renames;

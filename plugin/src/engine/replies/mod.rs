@@ -17,7 +17,7 @@ mod claim;
 use latchkey_core::config::Rule;
 use latchkey_core::operation::{Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::wire::OperationResult;
+use latchkey_core::wire::{OperationResult, STOPPED_BY_LOSS};
 
 use super::client::{IN_PROGRESS, Stored, state_unavailable};
 use super::execution::{Execution, Need, OperationState, Stage};
@@ -123,6 +123,7 @@ impl Engine {
                 execution.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
                 self.end_waiter(id, now_us);
             }
+            Reply::Suspended => self.end_without_retry(id, STOPPED_BY_LOSS, now_us, out),
             // This claim did nothing: it came too late, or got no retry token although it went
             // through the queue for retries.
             Reply::Void | Reply::NeedsRetryToken(_) => self.retry_void(id, now_us),
@@ -132,7 +133,6 @@ impl Engine {
             | Reply::Renewed { .. }
             | Reply::Reported
             | Reply::Gone
-            | Reply::Suspended
             | Reply::Operator(_) => {
                 execution.claim_may_have_landed = true;
                 self.retry_unanswered(id, now_us);
@@ -359,13 +359,18 @@ impl Engine {
 
     /// The key's record is unusable. The request does not run, because it may have run before.
     fn on_unreadable_record(&mut self, id: u64, why: &str, now_us: u64, out: &mut Vec<Command>) {
+        self.end_without_retry(id, &format!("unreadable record: {why}"), now_us, out);
+    }
+
+    /// Ends an operation that fails until an operator acts, so that its client need not wait.
+    fn end_without_retry(&mut self, id: u64, warning: &str, now_us: u64, out: &mut Vec<Command>) {
         if let Some(execution) = self.executions.get_mut(&id)
             && let Some(rule) = self.config.rules.get(execution.rule)
         {
             execution.give_up_on_record(rule, out);
         }
         self.remove_waiter(id, now_us);
-        self.warn(now_us, &format!("unreadable record: {why}"), out);
+        self.warn(now_us, warning, out);
     }
 
     /// Queues the execution's next operation, if one is due and no other is pending.
@@ -414,7 +419,7 @@ impl Execution {
         is_claiming && self.stream.is_some()
     }
 
-    /// Handles an unreadable record, which a retry will not fix. The request is not sent. If it has
+    /// Handles a record that is unreadable or may be lost. The request is not sent. If it has
     /// already run, its client gets the response marked `unstored`.
     fn give_up_on_record(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         match self.stage {
