@@ -9,6 +9,7 @@
 use latchkey_core::config::{
     EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, UnkeyedRetries, UpstreamKey,
 };
+use latchkey_core::record::OnAmbiguous;
 use serde_json::{Value, json};
 
 use super::inner::{self, Listener};
@@ -22,7 +23,7 @@ use crate::checks::Retries;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
 use crate::lint::{Lint, RESTART};
-use crate::read::{Guard, Route, may_use_http2};
+use crate::read::{Guard, Route, has_tls, may_use_http2};
 use crate::rules::{execute_cluster, fit_waits_to_timeouts, is_direct};
 
 /// The value of a route's `timeout` that turns it off.
@@ -213,15 +214,23 @@ fn final_rules(
         }
 
         // For a provider, `envoy-config` has written `derived`, which the user's rules then lack.
+        // Under another policy than `hold`, `derived` is only the default, and says nothing.
         let had_key_without_body = old_rules.iter().any(|old| {
-            old.name == rule.name && old.key.upstream_without_body == UpstreamKey::Derived
+            old.name == rule.name
+                && old.terms.on_ambiguous == OnAmbiguous::Hold
+                && old.key.upstream_without_body == UpstreamKey::Derived
         });
         let mut clusters = routes.iter().flat_map(|route| target.gateway.clusters_of(route));
         if had_key_without_body
             && rule.key.upstream_without_body != rule.key.upstream
-            && clusters.any(|cluster| cluster.get("transport_socket").is_some())
+            && clusters.any(has_tls)
         {
             changes.push(Change::set(format!("rules[{index}].key.upstream"), "derived"));
+            plan.explain(format!(
+                "The rule `{}` keeps `\"upstream\": \"derived\"`, so a request without a body \
+                 has `Idempotency-Key`, as a provider needs it.",
+                rule.name
+            ));
         }
     }
 

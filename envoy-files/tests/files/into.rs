@@ -64,12 +64,17 @@ pub(crate) fn rules(envoy: &mut Bootstrap) -> Value {
 #[test]
 fn a_provider_keeps_its_key_in_a_request_without_a_body() {
     let derived = RULES.replace(r#""client""#, r#""key": { "upstream": "derived" }, "client""#);
-    for (has_tls, expected) in [(true, json!("derived")), (false, Value::Null)] {
+    let asking = RULES.replace(r#""client""#, r#""on_ambiguous": "ask", "client""#);
+    for (old_rules, has_tls, expected) in [
+        (&derived, true, json!("derived")),
+        (&derived, false, Value::Null),
+        (&asking, true, Value::Null),
+    ] {
         let mut old = envoy();
         if has_tls {
             *old.at("static_resources.clusters.0.transport_socket") = json!({ "name": "tls" });
         }
-        let first = fitted(&old, &with_rules(&derived));
+        let first = fitted(&old, &with_rules(old_rules));
         let mut second = fitted(&first, &with_rules(RULES));
         assert_eq!(rules(&mut second)["rules"][0]["key"]["upstream"], expected);
     }
