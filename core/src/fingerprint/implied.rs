@@ -27,8 +27,12 @@ const ACCOUNT_WORDS: [&str; 13] = [
 
 /// How the names of headers end in which a login proxy says who calls, such as `X-Forwarded-User` or
 /// `Cf-Access-Jwt-Assertion`. `-id` may follow.
-const LOGIN_WORDS: [&str; 8] =
-    ["user", "username", "email", "principal", "auth", "assertion", "oidc-data", "oidc-identity"];
+const LOGIN_WORDS: [&str; 7] =
+    ["user", "username", "email", "principal", "auth", "assertion", "oidc-identity"];
+
+/// Headers with such a name that can differ in a retry. A browser sends the first only with a click.
+/// Google's proxy signs the second anew, and also names the caller in a header that stays the same.
+const CHANGING_LOGINS: [&str; 2] = ["sec-fetch-user", "x-goog-iap-jwt-assertion"];
 
 /// Which of a request's credentials its retry must repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,8 +63,7 @@ pub fn is_compared_by_default(name: &str) -> bool {
 
 /// Whether a login proxy usually names the caller in the header `name`, in lower case.
 pub(crate) fn is_of_login(name: &str) -> bool {
-    // A browser sends `Sec-Fetch-User` with a click, and not with every retry.
-    ends_with_word(name, &LOGIN_WORDS) && !name.starts_with("sec-")
+    ends_with_word(name, &LOGIN_WORDS) && !CHANGING_LOGINS.contains(&name)
 }
 
 fn ends_with_word(name: &str, words: &[&str]) -> bool {

@@ -37,6 +37,12 @@ class Callers(Case):
             self.is_ignored("sec-fetch-user")
             self.is_ignored("x-stainless-retry-count")
 
+    def test_a_login_proxy_may_sign_its_token_anew_if_it_also_names_the_caller(self):
+        self.configure({"rules": [FIXED]}, filters=NO_LOGIN)
+        for name, token in [("x-goog-authenticated-user-id", "x-goog-iap-jwt-assertion"), ("x-amzn-oidc-identity", "x-amzn-oidc-data")]:
+            self.is_compared(name)
+            self.is_ignored(token)
+
     def test_the_order_of_cookies_does_not_count(self):
         self.configure({"rules": [FIXED]}, filters=NO_LOGIN)
         self.runs("key", headers={"cookie": "a=1; b=2"})
