@@ -23,7 +23,7 @@ pub(super) struct Activity {
     /// The requests that have passed the filter, and change nothing.
     safe_requests: u64,
     /// The requests that have passed the filter, and can change something.
-    unsafe_requests: u64,
+    unsafe_requests: Option<u64>,
     /// The filter's executions, which outlive their clients.
     executions: Option<u64>,
     late_answers: Option<u64>,
@@ -51,7 +51,7 @@ impl Activity {
             "wasmcustom.latchkey_executions_in_flight" => self.executions = Some(value),
             "wasmcustom.latchkey_executions_listening" => self.late_answers = Some(value),
             "wasmcustom.latchkey_safe_requests" => self.safe_requests = value,
-            "wasmcustom.latchkey_unsafe_requests" => self.unsafe_requests = value,
+            "wasmcustom.latchkey_unsafe_requests" => self.unsafe_requests = Some(value),
             "wasmcustom.latchkey_workers_reporting" => self.workers_reporting = Some(value),
             "wasmcustom.latchkey_state_reached_at" => self.state_reached_at = Some(value),
             // Our own request. A user's listener with the prefix `admin` shares this gauge.
@@ -59,7 +59,7 @@ impl Activity {
                 self.requests.insert("http.admin".to_owned(), value.saturating_sub(1));
             }
             _ if let Some(prefix) = name.strip_suffix(".downstream_rq_active") => {
-                self.requests.insert(prefix.to_owned(), value);
+                *self.requests.entry(Managers::spelled(prefix)).or_default() += value;
             }
             _ if counts_clients_connections(name) => self.connections += value,
             _ => {}
@@ -89,8 +89,9 @@ impl Activity {
         let mut work = Vec::new();
         // A request that the filter has not seen may change something: its route or its listener
         // may have no filter. A crash of the filter leaves both of its gauges too high, so the
-        // first comparison alone could miss a payment.
-        if self.requests.values().sum::<u64>() > self.safe_requests || self.unsafe_requests > 0 {
+        // safe requests count only while the other gauge is shown, and is zero.
+        let safe_requests = if self.unsafe_requests.is_some() { self.safe_requests } else { 0 };
+        if self.requests.values().sum::<u64>() > safe_requests || self.unsafe_requests > Some(0) {
             work.push("running requests that can change something".to_owned());
         }
         if work.is_empty() && self.executions > Some(0) {
@@ -141,5 +142,18 @@ mod tests {
         assert!(!has_work(2, 2, 0));
         assert!(has_work(2, 1, 0), "one request has skipped the filter");
         assert!(has_work(1, 5, 1), "a crash has left the gauge of safe requests too high");
+
+        let hidden = "http.edge.downstream_rq_active: 1\nwasmcustom.latchkey_safe_requests: 5";
+        assert!(!Activity::parse(hidden).unfinished().is_empty());
+    }
+
+    #[test]
+    fn a_prefix_with_a_colon_is_found_in_either_spelling() {
+        let mut managers = Managers::default();
+        managers.add_from(&serde_json::json!({ "stat_prefix": "edge:80", "http_filters": [] }));
+        for prefix in ["edge:80", "edge_80"] {
+            let activity = Activity::parse(&format!("http.{prefix}.downstream_rq_active: 0"));
+            assert_eq!(activity.missing_gauges(&managers), [""; 0]);
+        }
     }
 }

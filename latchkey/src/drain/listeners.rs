@@ -15,14 +15,18 @@ pub(super) struct Managers {
 }
 
 impl Managers {
+    /// One spelling for a prefix, because Envoy writes `_` for `:` in the names of some statistics.
+    pub(super) fn spelled(prefix: &str) -> String {
+        prefix.replace(':', "_")
+    }
+
     /// Adds the managers anywhere in `dump`, which is a part of `/config_dump`.
     pub(super) fn add_from(&mut self, dump: &Value) {
         if let (Some(prefix), Some(filters)) =
             (dump["stat_prefix"].as_str(), dump["http_filters"].as_array())
         {
             self.has_filter |= filters.iter().any(is_latchkey);
-            // Envoy writes `_` for `:` in the names of statistics.
-            self.prefixes.insert(format!("http.{}", prefix.replace(':', "_")));
+            self.prefixes.insert(Self::spelled(&format!("http.{prefix}")));
         } else if let Some(fields) = dump.as_object() {
             // `error_state` has a listener that Envoy has rejected.
             for (_, field) in fields.iter().filter(|(name, _)| *name != "error_state") {
