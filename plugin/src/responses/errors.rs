@@ -7,6 +7,7 @@
 
 use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{ResponseRule, Rule};
+use latchkey_core::fingerprint::BodyMode;
 use latchkey_core::http::problem::{ErrorFormat, Kind, Problem};
 use latchkey_core::http::retry_after::{Backoff, RetryAfter};
 use latchkey_core::operation::Verdict;
@@ -351,10 +352,15 @@ fn mismatch(rule: &Rule) -> Problem {
         headers += "order, ";
     }
 
+    let ignores_body = rule.fingerprints.first().is_some_and(|it| it.body == BodyMode::Ignore);
+    let parts = if ignores_body {
+        format!("{headers}method and URL")
+    } else {
+        format!("method, host, path, query, {headers}content type, content encoding and body")
+    };
     let detail = format!(
-        "This key was used for a different request. A retry needs the same method, host, path, \
-         query, {headers}content type, content encoding and body. Send the first request \
-         unchanged to get its result. Use a new key only for another operation."
+        "This key was used for a different request. A retry needs the same {parts}. Send the \
+         first request unchanged to get its result. Use a new key only for another operation."
     );
     Problem::new(Kind::KeyReused, rule.mismatch_status, detail)
 }

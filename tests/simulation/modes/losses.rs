@@ -2,7 +2,6 @@
 
 use fastrand::Rng;
 use latchkey_core::record::OnAmbiguous;
-use serde_json::json;
 
 use super::Shop;
 use super::sessions::tab;
@@ -38,10 +37,10 @@ async fn during_a_loss_a_request_is_refused_at_once_and_runs_after_the_acknowled
         let refused = Some("idempotency-state-unavailable".to_owned());
         assert_eq!(codes, [Some("replay".to_owned()), refused.clone(), refused], "{plan:?}");
 
-        shop.server.driver.watch().await.unwrap();
-        let until_us = shop.server.driver.last_loss().unwrap().until_us;
-        shop.api("/store/acknowledge", Some(json!({"until_us": until_us, "reason": "checked"})))
-            .await;
+        let driver = shop.server.driver.clone();
+        driver.watch().await.unwrap();
+        let until_us = driver.last_loss().unwrap().until_us;
+        driver.change_stamps(|stamp, _| stamp.acknowledge(until_us)).await.unwrap();
         for customer in 1..3 {
             shop.send(0, tab(customer, 1, "201", MS)).await;
             assert_eq!(shop.sent.last().unwrap().code(), None, "{plan:?}");

@@ -362,15 +362,31 @@ impl Engine {
         self.end_without_retry(id, &format!("unreadable record: {why}"), now_us, out);
     }
 
-    /// Ends an operation that fails until an operator acts, so that its client need not wait.
+    /// Ends an operation that fails until an operator acts, so that no client waits in vain. The
+    /// request is not sent. If it has already run, its client gets the response marked `unstored`.
     fn end_without_retry(&mut self, id: u64, warning: &str, now_us: u64, out: &mut Vec<Command>) {
-        if let Some(execution) = self.executions.get_mut(&id)
-            && let Some(rule) = self.config.rules.get(execution.rule)
-        {
-            execution.give_up_on_record(rule, out);
-        }
-        self.remove_waiter(id, now_us);
         self.warn(now_us, warning, out);
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+
+        match execution.stage {
+            Stage::Waiting { .. } => {
+                execution.operation = OperationState::Idle;
+                let response = state_unavailable(rule);
+                return self.answer_waiters(id, response, Metric::StateFailures, now_us, out);
+            }
+            Stage::Claiming { .. } => execution.give_up(rule, Some(state_unavailable(rule)), out),
+            Stage::Reporting { .. } => execution.answer_with_fresh_response(Stored::NotInTime, out),
+            Stage::Executing => {
+                execution.lease = Lease::NONE;
+                execution.operation = OperationState::Idle;
+                return;
+            }
+            Stage::Listening | Stage::Abandoning | Stage::Gone => {}
+        }
+
+        execution.stage = Stage::Gone;
+        execution.operation = OperationState::Idle;
     }
 
     /// Queues the execution's next operation, if one is due and no other is pending.
@@ -417,25 +433,5 @@ impl Execution {
     fn may_wait(&self) -> bool {
         let is_claiming = matches!(self.stage, Stage::Claiming { .. } | Stage::Waiting { .. });
         is_claiming && self.stream.is_some()
-    }
-
-    /// Handles a record that is unreadable or may be lost. The request is not sent. If it has
-    /// already run, its client gets the response marked `unstored`.
-    fn give_up_on_record(&mut self, rule: &Rule, out: &mut Vec<Command>) {
-        match self.stage {
-            Stage::Claiming { .. } | Stage::Waiting { .. } => {
-                self.give_up(rule, Some(state_unavailable(rule)), out);
-            }
-            Stage::Reporting { .. } => self.answer_with_fresh_response(Stored::NotInTime, out),
-            Stage::Executing => {
-                self.lease = Lease::NONE;
-                self.operation = OperationState::Idle;
-                return;
-            }
-            Stage::Listening | Stage::Abandoning | Stage::Gone => {}
-        }
-
-        self.stage = Stage::Gone;
-        self.operation = OperationState::Idle;
     }
 }

@@ -1,7 +1,8 @@
 //! Duplicates that wait for the outcome of a running execution.
 
-use latchkey_core::operation::{FailKind, Verdict};
+use latchkey_core::operation::{FailKind, Reply, Verdict};
 use latchkey_core::record::{Outcome, Response};
+use latchkey_core::wire::encode_reply;
 use serde_json::json;
 
 use super::fixture::{Fixture, LEASE, MS, TIMEOUT, answered};
@@ -64,6 +65,20 @@ fn two_hundred_duplicates_share_one_poll_and_all_get_the_outcome() {
     }
     assert_eq!((it.counted(Metric::Waits), it.counted(Metric::Replays)), (200, 200));
     it.assert_idle();
+}
+
+#[test]
+fn a_loss_or_an_unreadable_record_ends_the_wait_of_all_duplicates_at_once() {
+    for result in [encode_reply(Reply::Suspended), unreadable()] {
+        let mut it = fixture();
+        let streams = [waiting(&mut it), it.submit("k1"), it.submit("k1")];
+        let claim = state_call(&mut it);
+        it.reply(&claim, vec![result]);
+        for stream in streams {
+            assert_eq!(it.response(stream).outcome, "state_unavailable");
+        }
+        it.assert_idle();
+    }
 }
 
 #[test]

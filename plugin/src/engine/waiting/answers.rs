@@ -144,7 +144,7 @@ impl Engine {
 
     /// Gives `response` to the polling duplicate, and to all in its queue with the same
     /// fingerprint. The rest keep waiting.
-    fn answer_waiters(
+    pub(in crate::engine) fn answer_waiters(
         &mut self,
         leader_id: u64,
         response: HttpResponse,

@@ -85,9 +85,9 @@ pub(super) struct Shared {
     pub(super) timings: Timings,
     /// Whether any rule is in enforce mode, and so stops duplicates.
     pub(super) has_enforcing_rule: bool,
-    /// Whether any rule uses attached mode, in which Envoy's router sends the request, and not the
-    /// filter.
-    pub(super) has_attached_rule: bool,
+    /// Whether Envoy's router may send a guarded request, and not the filter. That takes a rule in
+    /// attached mode, or a direct rule that has met a route without a cluster.
+    pub(super) uses_router: Cell<bool>,
     /// The worker's id. It is random, so that the filter state that marks a redirected request
     /// cannot be forged.
     worker: [u8; 16],
@@ -160,7 +160,7 @@ impl Shared {
             uploads: Uploads::default(),
             timings: Timings::default(),
             has_enforcing_rule,
-            has_attached_rule,
+            uses_router: Cell::new(has_attached_rule),
             worker,
             requests: RefCell::default(),
             content_types: RefCell::default(),

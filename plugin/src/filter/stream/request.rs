@@ -114,9 +114,9 @@ impl Stream {
     /// in the earlier stream. That request has its claim already, and must not be taken for a
     /// duplicate.
     fn redirected_request(&self, shared: &Shared) -> Option<Sent> {
-        // Skip the filter state lookup, which slows every request, unless a rule lets Envoy's
-        // router send requests (attached mode). Only those are redirected internally.
-        if !shared.has_attached_rule {
+        // Skip the filter state lookup, which slows every request, unless Envoy's router sends
+        // guarded requests. Only those are redirected internally.
+        if !shared.uses_router.get() {
             return None;
         }
         self.read_redirect_marker().map(|(sent, _)| sent)
@@ -233,7 +233,10 @@ impl Stream {
         let mut cluster = None;
         if let Execute::Detached { to: ExecuteTo::Direct, .. } = rule.execute {
             cluster = route_cluster(self.host.as_ref());
-            plan.is_attached = cluster.is_none();
+            if cluster.is_none() {
+                plan.is_attached = true;
+                shared.uses_router.set(true);
+            }
         }
 
         // A misconfigured Envoy never shows the body of a paused request, which would then hang.
