@@ -27,12 +27,15 @@ const ACCOUNT_WORDS: [&str; 13] = [
 
 /// How the names of headers end in which a login proxy says who calls, such as `X-Forwarded-User` or
 /// `Cf-Access-Jwt-Assertion`. `-id` may follow.
-const LOGIN_WORDS: [&str; 7] =
-    ["user", "username", "email", "principal", "auth", "assertion", "oidc-identity"];
+const LOGIN_WORDS: [&str; 8] =
+    ["user", "username", "email", "principal", "auth", "assertion", "oidc-data", "oidc-identity"];
 
-/// Headers with such a name that can differ in a retry. A browser sends the first only with a click.
-/// Google's proxy signs the second anew, and also names the caller in a header that stays the same.
-const CHANGING_LOGINS: [&str; 2] = ["sec-fetch-user", "x-goog-iap-jwt-assertion"];
+/// Tokens that Google's and Amazon's proxies sign anew, each with the header in which that proxy also
+/// names the caller. The token counts only in a request without that header.
+const SIGNED_ANEW: [(&str, &str); 2] = [
+    ("x-goog-iap-jwt-assertion", "x-goog-authenticated-user-id"),
+    ("x-amzn-oidc-data", "x-amzn-oidc-identity"),
+];
 
 /// Which of a request's credentials its retry must repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +66,14 @@ pub fn is_compared_by_default(name: &str) -> bool {
 
 /// Whether a login proxy usually names the caller in the header `name`, in lower case.
 pub(crate) fn is_of_login(name: &str) -> bool {
-    ends_with_word(name, &LOGIN_WORDS) && !CHANGING_LOGINS.contains(&name)
+    // A browser sends `Sec-Fetch-User` with a click, and not with every retry.
+    ends_with_word(name, &LOGIN_WORDS) && !name.starts_with("sec-")
+}
+
+/// Whether `name` is one of [`SIGNED_ANEW`], and `headers` have the caller's name too.
+fn is_token_beside_name(name: &str, headers: &[(String, String)]) -> bool {
+    let has = |wanted| headers.iter().any(|(name, value)| name == wanted && !value.is_empty());
+    SIGNED_ANEW.iter().any(|&(token, caller)| name == token && has(caller))
 }
 
 fn ends_with_word(name: &str, words: &[&str]) -> bool {
@@ -82,7 +92,7 @@ impl Implied {
                     let pairs = value.split(';').map(|pair| pair.trim().as_bytes());
                     cookies.extend(pairs.filter(|pair| !pair.is_empty()));
                 }
-            } else if self.compares(name) {
+            } else if self.compares(name) && !is_token_beside_name(name, headers) {
                 values.push((name.as_str(), value.as_bytes()));
             }
         }

@@ -41,7 +41,9 @@ class Callers(Case):
         self.configure({"rules": [FIXED]}, filters=NO_LOGIN)
         for name, token in [("x-goog-authenticated-user-id", "x-goog-iap-jwt-assertion"), ("x-amzn-oidc-identity", "x-amzn-oidc-data")]:
             self.is_compared(name)
-            self.is_ignored(token)
+            self.is_compared(token)
+            self.runs(name, headers={name: "alice", token: "first"})
+            self.replays(name, headers={name: "alice", token: "second"})
 
     def test_the_order_of_cookies_does_not_count(self):
         self.configure({"rules": [FIXED]}, filters=NO_LOGIN)
@@ -78,6 +80,7 @@ class Callers(Case):
             self.is_compared(name)
         self.runs("key", {"amount": 1})
         self.replays("key", {"amount": 2})
+        self.assertIn("credentials, method and URL.", self.stops("key", headers={"authorization": "other"}).text)
 
     def test_a_header_that_once_named_clients_is_compared_like_any_account(self):
         self.configure({"rules": [NAMED | {"previous": [{"client": {"header": "x-account", "realm": "old"}}]}]})
