@@ -9,7 +9,6 @@
 use latchkey_core::config::{
     EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, UnkeyedRetries, UpstreamKey,
 };
-use latchkey_core::record::OnAmbiguous;
 use serde_json::{Value, json};
 
 use super::inner::{self, Listener};
@@ -213,24 +212,9 @@ fn final_rules(
             plan.explain(choice);
         }
 
-        // For a provider, `envoy-config` has written `derived`, which the user's rules then lack.
-        // Under another policy than `hold`, `derived` is only the default, and says nothing.
-        let had_key_without_body = old_rules.iter().any(|old| {
-            old.name == rule.name
-                && old.terms.on_ambiguous == OnAmbiguous::Hold
-                && old.key.upstream_without_body == UpstreamKey::Derived
-        });
         let mut clusters = routes.iter().flat_map(|route| target.gateway.clusters_of(route));
-        if had_key_without_body
-            && rule.key.upstream_without_body != rule.key.upstream
-            && clusters.any(has_tls)
-        {
-            changes.push(Change::set(format!("rules[{index}].key.upstream"), "derived"));
-            plan.explain(format!(
-                "The rule `{}` keeps `\"upstream\": \"derived\"`, so a request without a body \
-                 has `Idempotency-Key`, as a provider needs it.",
-                rule.name
-            ));
+        if clusters.any(has_tls) {
+            changes.extend(keep_key_for_provider(target, index, &old_rules, plan));
         }
     }
 
@@ -241,6 +225,48 @@ fn final_rules(
     }
     rules::summary::explain(target, &rules, plan)?;
     Ok(rules)
+}
+
+/// A service behind TLS may be a provider, which needs `Idempotency-Key` also in a request without a
+/// body. For a provider, `envoy-config` has written `derived`, which the user's rules then lack.
+fn keep_key_for_provider(
+    target: &Target<'_>,
+    index: usize,
+    old_rules: &[Rule],
+    plan: &mut Plan,
+) -> Option<Change> {
+    let rule = &target.config.rules[index];
+    let old_index = old_rules.iter().position(|old| old.name == rule.name)?;
+    let (_, old_text) = target.guard?.embedded()?;
+    let upstream_in =
+        |rules: &Value, index: usize| rules["rules"][index]["key"]["upstream"].clone();
+    let old_upstream = upstream_in(&serde_json::from_str(&old_text).ok()?, old_index);
+    if rule.key.upstream != UpstreamKey::Derived
+        || !upstream_in(&target.rules.json(), index).is_null()
+    {
+        return None;
+    }
+
+    if old_upstream == "derived" {
+        plan.explain(format!(
+            "The rule `{}` keeps `\"upstream\": \"derived\"`, so a request without a body has \
+             `Idempotency-Key`, as a provider needs it.",
+            rule.name
+        ));
+        return Some(Change::set(format!("rules[{index}].key.upstream"), "derived"));
+    }
+
+    // The file does not tell a provider from a proxy, which would repeat such a request.
+    if old_rules[old_index].key.upstream_without_body == UpstreamKey::Derived
+        && rule.key.upstream_without_body != UpstreamKey::Derived
+    {
+        plan.explain(format!(
+            "Under the rule `{}`, a request without a body no longer has `Idempotency-Key`. If \
+             your service is a provider that needs it, write `\"key\": {{ \"upstream\": \"derived\" }}`.",
+            rule.name
+        ));
+    }
+    None
 }
 
 /// Whether the user has built something around the filter that we would not.

@@ -65,18 +65,21 @@ pub(crate) fn rules(envoy: &mut Bootstrap) -> Value {
 fn a_provider_keeps_its_key_in_a_request_without_a_body() {
     let derived = RULES.replace(r#""client""#, r#""key": { "upstream": "derived" }, "client""#);
     let asking = RULES.replace(r#""client""#, r#""on_ambiguous": "ask", "client""#);
-    for (old_rules, has_tls, expected) in [
-        (&derived, true, json!("derived")),
-        (&derived, false, Value::Null),
-        (&asking, true, Value::Null),
+    for (versions, has_tls, expected) in [
+        (vec![&derived], true, json!("derived")),
+        (vec![&derived, &asking], true, json!("derived")),
+        (vec![&derived], false, Value::Null),
+        (vec![&asking], true, Value::Null),
     ] {
-        let mut old = envoy();
+        let mut file = envoy();
         if has_tls {
-            *old.at("static_resources.clusters.0.transport_socket") = json!({ "name": "tls" });
+            *file.at("static_resources.clusters.0.transport_socket") = json!({ "name": "tls" });
         }
-        let first = fitted(&old, &with_rules(old_rules));
-        let mut second = fitted(&first, &with_rules(RULES));
-        assert_eq!(rules(&mut second)["rules"][0]["key"]["upstream"], expected);
+        for version in versions {
+            file = fitted(&file, &with_rules(version));
+        }
+        let mut last = fitted(&file, &with_rules(RULES));
+        assert_eq!(rules(&mut last)["rules"][0]["key"]["upstream"], expected);
     }
 }
 
