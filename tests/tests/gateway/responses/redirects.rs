@@ -120,6 +120,38 @@ async fn a_followed_redirect_is_one_execution_and_its_final_response_is_replayed
     .await;
 }
 
+/// Envoy has chosen a route without a cluster when this script changes the path.
+const REOPEN: &str = r#"- name: reopen
+  typed_config:
+    "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+    default_source_code:
+      inline_string: |
+        function envoy_on_request(request)
+          request:headers():replace(":path", (request:headers():get(":path"):gsub("/closed/", "/scripted/")))
+        end"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_direct_rule_that_has_left_its_request_to_the_router_follows_its_redirect() {
+    let change = |setup: &mut Setup| {
+        follows(setup)?;
+        let closed = "- match: { prefix: /payments/closed/ }\n  direct_response: { status: 403 }";
+        setup.ingress.insert_before("- match: { safe_regex:", closed)?;
+        setup.ingress.insert_before("- name: latchkey", REOPEN)
+    };
+    play_scripted(&[(Mode::Direct, StoreKind::Sqlite)], change, async |act, upstream, _| {
+        chain(upstream, "reopened", &["/orders/scripted/reopened-end"]);
+        number_responses(upstream, "reopened-end");
+        let request = Request::post("/payments/closed/reopened").key("reopened").bytes("an order");
+        check_number(act, &request, 1, false).await?;
+        check_number(act, &request, 1, true).await?;
+        let mut received = upstream.received("reopened", 1)?;
+        received.extend(upstream.received("reopened-end", 1)?);
+        check_one_execution(&received, "1")?;
+        check_counts(act, 1).await
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_final_response_after_a_redirect_decides_the_outcome() {
     play_scripted(&ATTACHED, follows, async |act, upstream, _| {
