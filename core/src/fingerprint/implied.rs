@@ -67,7 +67,7 @@ pub fn is_compared_by_default(name: &str) -> bool {
 /// Whether a login proxy usually names the caller in the header `name`, in lower case.
 pub(crate) fn is_of_login(name: &str) -> bool {
     // A browser sends `Sec-Fetch-User` with a click, and not with every retry.
-    ends_with_word(name, &LOGIN_WORDS) && !name.starts_with("sec-")
+    ends_with_word(name, &LOGIN_WORDS) && name != "sec-fetch-user"
 }
 
 /// Whether `name` is one of [`SIGNED_ANEW`], and `headers` have the caller's name too.

@@ -32,7 +32,7 @@ class Callers(Case):
         anonymous = FIXED | {"client": {"header": "x-client-id", "missing": "anonymous"}}
         for rule in (FIXED, anonymous):
             self.configure({"rules": [rule]}, filters=NO_LOGIN)
-            for name in ("authorization", "x-api-key", "x-auth-token", "cookie", "x-user-id", "cf-access-jwt-assertion"):
+            for name in ("authorization", "x-api-key", "x-auth-token", "cookie", "x-user-id", "sec-username", "cf-access-jwt-assertion"):
                 self.is_compared(name)
             self.is_ignored("sec-fetch-user")
             self.is_ignored("x-stainless-retry-count")
