@@ -250,7 +250,8 @@ fn keep_key_for_provider(
     if old_upstream == "derived" {
         plan.explain(format!(
             "The rule `{}` keeps `\"upstream\": \"derived\"`, so a request without a body has \
-             `Idempotency-Key`, as a provider needs it.",
+             `Idempotency-Key`, as a provider needs it. If your service is behind your own Caddy or \
+             Traefik, write `operation` instead.",
             rule.name
         ));
         return Some(Change::set(format!("rules[{index}].key.upstream"), "derived"));

@@ -65,11 +65,11 @@ pub(crate) fn rules(envoy: &mut Bootstrap) -> Value {
 fn a_provider_keeps_its_key_in_a_request_without_a_body() {
     let derived = RULES.replace(r#""client""#, r#""key": { "upstream": "derived" }, "client""#);
     let asking = RULES.replace(r#""client""#, r#""on_ambiguous": "ask", "client""#);
-    for (versions, has_tls, expected) in [
-        (vec![&derived], true, json!("derived")),
-        (vec![&derived, &asking], true, json!("derived")),
-        (vec![&derived], false, Value::Null),
-        (vec![&asking], true, Value::Null),
+    for (versions, has_tls, expected, advice) in [
+        (vec![&derived], true, json!("derived"), Some("write `operation`")),
+        (vec![&derived, &asking], true, json!("derived"), Some("write `operation`")),
+        (vec![&derived], false, Value::Null, None),
+        (vec![&asking], true, Value::Null, Some("no longer has `Idempotency-Key`")),
     ] {
         let mut file = envoy();
         if has_tls {
@@ -78,6 +78,8 @@ fn a_provider_keeps_its_key_in_a_request_without_a_body() {
         for version in versions {
             file = fitted(&file, &with_rules(version));
         }
+        let reasons = run(&file, &with_rules(RULES)).unwrap().reasons.concat();
+        assert!(advice.is_none_or(|advice| reasons.contains(advice)), "{reasons}");
         let mut last = fitted(&file, &with_rules(RULES));
         assert_eq!(rules(&mut last)["rules"][0]["key"]["upstream"], expected);
     }
