@@ -247,20 +247,23 @@ fn keep_key_for_provider(
         return None;
     }
 
+    // Only under `hold` does the setting differ from the default.
+    let would_lose_key = rule.key.upstream_without_body != UpstreamKey::Derived;
     if old_upstream == "derived" {
-        plan.explain(format!(
-            "The rule `{}` keeps `\"upstream\": \"derived\"`, so a request without a body has \
-             `Idempotency-Key`, as a provider needs it. If your service is behind your own Caddy or \
-             Traefik, write `operation` instead.",
-            rule.name
-        ));
+        if would_lose_key {
+            plan.explain(format!(
+                "The rule `{}` keeps `\"upstream\": \"derived\"`, so a request without a body has \
+                 `Idempotency-Key`, as a provider needs it. If your service is behind your own \
+                 Caddy or Traefik, write `operation`. It then gets the key of each request in \
+                 `Idempotency-Operation`.",
+                rule.name
+            ));
+        }
         return Some(Change::set(format!("rules[{index}].key.upstream"), "derived"));
     }
 
     // The file does not tell a provider from a proxy, which would repeat such a request.
-    if old_rules[old_index].key.upstream_without_body == UpstreamKey::Derived
-        && rule.key.upstream_without_body != UpstreamKey::Derived
-    {
+    if would_lose_key && old_rules[old_index].key.upstream_without_body == UpstreamKey::Derived {
         plan.explain(format!(
             "Under the rule `{}`, a request without a body no longer has `Idempotency-Key`. If \
              your service is a provider that needs it, write `\"key\": {{ \"upstream\": \"derived\" }}`.",

@@ -78,6 +78,10 @@ fn a_provider_keeps_its_key_in_a_request_without_a_body() {
         for version in versions {
             file = fitted(&file, &with_rules(version));
         }
+        // A service that removes duplicates must not be told to give up its key.
+        let reasons = run(&file, &with_rules(&asking)).unwrap().reasons.concat();
+        assert!(!reasons.contains("write `operation`"), "{reasons}");
+
         let reasons = run(&file, &with_rules(RULES)).unwrap().reasons.concat();
         assert!(advice.is_none_or(|advice| reasons.contains(advice)), "{reasons}");
         let mut last = fitted(&file, &with_rules(RULES));
