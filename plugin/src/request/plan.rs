@@ -131,7 +131,7 @@ impl Plan {
             age_us: 0,
             // Whether the request must not run while the store is known to have lost data.
             heeds_loss: rule.heeds_loss,
-            has_default_loss: rule.has_default_loss,
+            has_default_loss: rule.heeds_loss && rule.has_default_loss,
             only_looks: refusal.is_some(),
         };
 

@@ -236,8 +236,10 @@ fn admitted(config: &Config, rule: &Rule, method: &str) {
     let name = rule.name.clone().into_bytes();
     let admission = admit(config, headers, &Named(name));
     let target = Target::new(vec![method.as_bytes()], b"api.example", b"/payments");
-    let has_method = rule.matches.has_method(&target);
-    if rule.matches.when.is_some() {
+    // A PUT or DELETE counts if it has a key. This request surely has one only in a header.
+    let needs_key = rule.matches.has_keyed_method(&target);
+    let has_method = rule.matches.has_method(&target) || needs_key;
+    if rule.matches.when.is_some() || (needs_key && rule.key.headers.is_empty()) {
         return;
     }
     assert_eq!(admission.rule.is_some(), has_method, "a route's rule holds where its methods do");

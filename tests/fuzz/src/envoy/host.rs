@@ -131,10 +131,14 @@ impl Envoy {
                 "a session adds no header"
             );
         }
-        let value = |name| header(headers, name).expect("an execution has a key and a fence");
-        let fence = String::from_utf8_lossy(value("idempotency-fence")).parse().expect("a number");
+        let fence = header(headers, "idempotency-fence").expect("an execution has a fence");
+        let fence = String::from_utf8_lossy(fence).parse().expect("a number");
         assert!(self.granted.borrow().contains(&fence), "sent before its claim was granted");
-        let execution = Execution { key: value("idempotency-key").to_vec(), fence, executed: true };
+
+        // Under `hold`, a request without a body has its key in the second header.
+        let key = header(headers, "idempotency-key").or(header(headers, "idempotency-operation"));
+        let key = key.expect("an execution has a key").to_vec();
+        let execution = Execution { key, fence, executed: true };
         self.executions.borrow_mut().insert(id, execution);
     }
 
