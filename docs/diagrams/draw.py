@@ -196,9 +196,9 @@ def draw_modes() -> None:
     envoy("internal", "Through an internal listener", [
         own_call, skipped,
         arrow([*start, (RIGHT, LATER_ROW - 1)]),
-        box(RIGHT, LATER_ROW, BOX_WIDTH, "Copy of the filters"),
+        box(RIGHT, LATER_ROW, BOX_WIDTH, "Internal listener"),
         down(RIGHT, LATER_ROW, ROUTE_ROW),
-        box(RIGHT, ROUTE_ROW, BOX_WIDTH, "Copy of the route"),
+        box(RIGHT, ROUTE_ROW, BOX_WIDTH, "The same route"),
         down(RIGHT, ROUTE_ROW, SERVICE_ROW),
     ], "skipped")
     envoy("attached", "Attached mode", [

@@ -99,13 +99,7 @@ fn check_rules_and_their_copy(
     let is_trial = old.is_some();
     match into::compare_rules(source, rules) {
         // Check only Envoy's copy, which is the more complete one.
-        RulesCopy::Current => {
-            check_one_set(None, Some(source), old, network, found)?;
-            if found.count(Severity::Error) == 0 {
-                into::note_chosen_timeouts(source, rules, found);
-            }
-            return Ok(());
-        }
+        RulesCopy::Current => return check_one_set(None, Some(source), old, network, found),
         RulesCopy::Outdated if !is_trial => found.push(into::rules_outdated(source, rules)),
         RulesCopy::Outdated | RulesCopy::Unknown => {}
     }

@@ -433,6 +433,11 @@ lints! {
     InnerRouteDoesMore = ("inner-route-does-more", Warning):
         "Guarded requests reach your service in another form than unguarded or observed ones."
         => "Give both routes the same clusters, rewrites and headers.";
+    RoutesCopied = ("routes-copied", Warning):
+        "The internal listener has a copy of your routes, which does not follow your edits. A route \
+         that you delete or narrow still takes guarded requests, and this check cannot see that."
+        => concat!("Run `latchkey envoy-config --into envoy.yaml --write`, which shares the routes. \
+         Then ", drain_and_restart!(), ".");
     FileOutdated = ("file-outdated", Note):
         "The file is safe as it is. But `--into` would now improve it, because you have changed \
          the file or upgraded Latchkey."
@@ -442,8 +447,7 @@ lints! {
         "The internal listener has neither the client's connection nor the metadata of its \
          request. Envoy skips an empty value, so a header that a client has forged reaches your \
          service."
-        => "Let `latchkey envoy-config --into` generate the listener, or set the header before \
-            Latchkey.";
+        => "Set the header in a filter before Latchkey, or attach the rule.";
     ResponseChangedTwice = ("response-changed-twice", Warning):
         "Latchkey's responses and replays pass all filters and the route of the first listener. A \
          change that the stored response already has is applied again."
@@ -554,7 +558,7 @@ lints! {
         "Envoy could run a request several times under one claim, and the filter would see only \
          one response."
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal \
-            listener. It sets `x-envoy-max-retries: 0`.";
+            listener. It sets `x-envoy-max-retries: 0`, which no route may change.";
     RouteRetriesUnsent = ("route-retries-unsent", Note):
         "Envoy retries only what did not reach the service. Nothing runs twice, unless \
          HAProxy refuses an HTTP/2 stream that it has passed on."
@@ -581,7 +585,7 @@ lints! {
     RouteHedges = ("route-hedges", Error):
         "Envoy could run a request several times at once under one claim."
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal \
-            listener. It sets `x-envoy-max-retries: 0`.";
+            listener. It sets `x-envoy-max-retries: 0`, which no route may change.";
     RouteMirrors = ("route-mirrors", Error):
         "Every attempt is copied to another cluster, without a claim."
         => "Give guarded requests a route, or a cluster, without `request_mirror_policies`.";

@@ -32,6 +32,8 @@ struct Position {
     starts: u64,
     /// The number of lines of a scalar. 0 for a list or a map.
     lines: u64,
+    /// The line and the column at which the value is written. An alias has those of its anchor.
+    written_at: (u64, u64),
 }
 
 /// A value with its positions.
@@ -91,7 +93,7 @@ impl Yaml {
     /// The same document, if all of it stands on one line of its file.
     pub(crate) fn on_line(mut self, line: u64) -> Self {
         for position in self.positions.values_mut() {
-            *position = Position { line, starts: line, lines: 0 };
+            *position = Position { line, starts: line, lines: 0, ..*position };
         }
         self
     }
@@ -100,6 +102,12 @@ impl Yaml {
     pub(crate) fn file_of(&self, path: &str) -> Option<&str> {
         let (index, _) = path.strip_prefix(FILES)?.strip_prefix('[')?.split_once(']')?;
         self.file_names.get(index.parse::<usize>().ok()?).map(String::as_str)
+    }
+
+    /// Whether two paths lead to one piece of text, so that no edit can make their values differ.
+    pub(crate) fn is_written_once(&self, one: &str, other: &str) -> bool {
+        let place = |path| Some((self.file_of(path), self.positions.get(path)?.written_at));
+        place(one).is_some() && place(one) == place(other)
     }
 
     /// The line of a field. If the field is missing, the line of its parent.
@@ -140,6 +148,7 @@ fn placed(
         line: named_on.unwrap_or_else(|| at.line()),
         starts: at.line(),
         lines: lines as u64,
+        written_at: (tree.defined.line(), tree.defined.column()),
     };
 
     let value = match tree.value {

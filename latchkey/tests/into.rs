@@ -455,7 +455,7 @@ fn a_file_for_lds_changes_in_place_so_that_a_running_envoy_does_not_load_it() {
     let guarded = folder.read("lds.yaml");
     fs::write(folder.path("lds.yaml"), guarded.replacen("prefix: / ", "prefix: /v1/ ", 1)).unwrap();
     let update = folder.succeed("--into envoy.yaml --write").stderr;
-    assert!(update.contains("let Envoy load lds.yaml") && !update.contains("drain"), "{update}");
+    assert!(update.contains("is up to date") && !update.contains("drain"), "{update}");
     fs::write(folder.path("lds.yaml"), guarded).unwrap();
 
     folder.succeed("--into envoy.yaml --remove --write");
@@ -478,22 +478,14 @@ fn a_build_that_pipes_in_its_template_is_warned_only_if_it_makes_new_secrets() {
 
 /// A user's Envoy file before and after the last release's `--into`, and how its filter calls the
 /// service. `changed/README.md` has the commands.
-const CHANGED_FILES: [(&str, &str, &str); 2] = [
-    (
-        include_str!("changed/direct.before.yaml"),
-        include_str!("changed/direct.after.yaml"),
-        r#""direct": true"#,
-    ),
-    (
-        include_str!("changed/listener.before.yaml"),
-        include_str!("changed/listener.after.yaml"),
-        r#""cluster": "latchkey_execute""#,
-    ),
+const CHANGED_FILES: [(&str, &str); 2] = [
+    (include_str!("changed/direct.before.yaml"), include_str!("changed/direct.after.yaml")),
+    (include_str!("changed/listener.before.yaml"), include_str!("changed/listener.after.yaml")),
 ];
 
 #[test]
 fn a_removal_gives_back_the_original_of_a_file_that_the_last_release_has_changed() {
-    for (original, changed, _) in CHANGED_FILES {
+    for (original, changed) in CHANGED_FILES {
         let folder = Folder::new();
         fs::write(folder.path("envoy.yaml"), changed).unwrap();
         folder.succeed("--into envoy.yaml --remove --write");
@@ -503,7 +495,7 @@ fn a_removal_gives_back_the_original_of_a_file_that_the_last_release_has_changed
 
 #[test]
 fn a_file_that_the_last_release_has_changed_takes_a_new_filter_and_another_path() {
-    for (original, changed, calls) in CHANGED_FILES {
+    for (original, changed) in CHANGED_FILES {
         let folder = Folder::new();
         fs::write(folder.path("envoy.yaml"), changed).unwrap();
 
@@ -513,7 +505,7 @@ fn a_file_that_the_last_release_has_changed_takes_a_new_filter_and_another_path(
 
         folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
         let text = folder.read("envoy.yaml");
-        for part in ["/v1/payments", "/v1/refunds", calls] {
+        for part in ["/v1/payments", "/v1/refunds", "route_config: *latchkey_routes"] {
             assert!(text.contains(part), "no {part} in {text}");
         }
 

@@ -397,6 +397,7 @@ pub(super) fn outcome(name: &str) -> Sealed {
     let lock = Lock { identity, key: name, fingerprint: &candidate.fingerprint };
     let outcome = Outcome::Response(record::Response {
         made_for: None,
+        has_route_headers: false,
         status: 201,
         headers: vec![
             ("content-type".to_owned(), b"application/json".to_vec()),

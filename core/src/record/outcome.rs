@@ -16,13 +16,16 @@ pub struct Response {
     /// [Identifies the request](crate::request::recipient) that the service has answered. Clients
     /// never get this value.
     pub made_for: Option<Vec<u8>>,
+    /// Whether `headers` has all that the request's route adds to a response. A replay can take
+    /// another route, such as a canary's, and must not get that route's headers.
+    pub has_route_headers: bool,
 }
 
 impl Response {
     /// A response that does not record which request it has answered.
     #[must_use]
     pub const fn new(status: u16, headers: Vec<(String, Vec<u8>)>, body: Vec<u8>) -> Self {
-        Self { status, headers, body, made_for: None }
+        Self { status, headers, body, made_for: None, has_route_headers: false }
     }
 }
 

@@ -82,6 +82,7 @@ pub(super) fn encode_outcome(outcome: Outcome) -> wire::Outcome {
                 headers: response.headers.into_iter().map(header).collect(),
                 body: response.body,
                 made_for: response.made_for,
+                has_route_headers: response.has_route_headers,
             })
         }
         Outcome::Tombstone { status, location } => {
@@ -111,6 +112,7 @@ pub(super) fn decode_outcome(outcome: wire::Outcome) -> Decoded<Outcome> {
                 headers: headers.collect(),
                 body: response.body,
                 made_for: response.made_for,
+                has_route_headers: response.has_route_headers,
             })
         }
         wire::outcome::Kind::Tombstone(tombstone) => {

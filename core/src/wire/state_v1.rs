@@ -665,6 +665,9 @@ pub struct Response {
     /// Identifies the request that the service has answered, if a retry may differ from that request.
     #[prost(bytes = "vec", optional, tag = "4")]
     pub made_for: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Whether `headers` has all that the request's route adds to a response.
+    #[prost(bool, tag = "5")]
+    pub has_route_headers: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Header {

@@ -40,7 +40,7 @@ pub(crate) use self::order::is_authentication;
 pub(crate) use self::paths::Widening;
 pub(crate) use self::repeats::Retries;
 pub(crate) use self::replies::{OWN_REPLIES, mappers_for_our_replies};
-pub(crate) use self::timeouts::{MARGIN_MS, ROUTE_TIMEOUT_DEFAULT_MS, STREAM_IDLE_DEFAULT_MS};
+pub(crate) use self::timeouts::{MARGIN_MS, STREAM_IDLE_DEFAULT_MS};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
 use crate::lint::Lint;

@@ -13,7 +13,7 @@ use crate::read::{Manager, Route, http_options, is_generated};
 use crate::rules::{client_wait_ms, execute_cluster};
 
 /// Envoy's default (`RouteAction.timeout`).
-pub(crate) const ROUTE_TIMEOUT_DEFAULT_MS: u64 = 15_000;
+pub(super) const ROUTE_TIMEOUT_DEFAULT_MS: u64 = 15_000;
 
 /// Envoy's default (`HttpConnectionManager.stream_idle_timeout`).
 pub(crate) const STREAM_IDLE_DEFAULT_MS: u64 = 300_000;

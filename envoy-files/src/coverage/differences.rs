@@ -8,7 +8,6 @@
 use latchkey_core::config::{ADVICE_ON_503, Config, Execute, OnStateFailure, Rule};
 use latchkey_core::record::OnAmbiguous;
 
-use crate::execution::may_hedge;
 use crate::node::Node;
 use crate::read::{Case, Gateway, Inner, Route, http_options};
 use crate::rules::execute_cluster;
@@ -99,6 +98,13 @@ pub const DIFFERENCES: &[Difference] = &[
         },
     },
     Difference {
+        id: "log-cluster",
+        what: "The access log can name the wrong weighted cluster.",
+        concerns: |guarded| {
+            guarded.is_detached() && guarded.has("access_log") && guarded.has("weighted_clusters")
+        },
+    },
+    Difference {
         id: "traces",
         what: "A trace that Envoy starts is split in two.",
         concerns: |guarded| guarded.is_detached() && guarded.has("tracing.provider"),
@@ -178,14 +184,13 @@ impl<'a> Guarded<'a> {
 
 /// Whether a cluster of the route may have outlier detection that learns of no timeout.
 ///
-/// Under a detached rule, the filter's timeout replaces the route's. Envoy then sees a timeout only
-/// through a hedging header that `--into` adds, which needs `may_hedge`.
+/// Under a detached rule, the filter's timeout replaces the route's, so Envoy sees none.
 fn loses_ejection(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
     let clusters = gateway.clusters_of(route);
     let ejects = clusters.iter().any(|cluster| cluster.get("outlier_detection").is_some());
     // The document lacks one of the route's clusters, or the route names none.
     let is_unknown = clusters.len() < route.clusters().len().max(1);
-    (ejects || is_unknown) && !may_hedge(gateway, route)
+    ejects || is_unknown
 }
 
 /// A note with the rows that concern `new`, and did not yet concern `old`.

@@ -8,6 +8,7 @@
 //! Serialising with serde would lose comments and anchors. We have not tried `yamlpatch` or
 //! `yaml-edit`. A replacement must pass this folder's tests, including those with anchors and JSON.
 
+mod aliases;
 mod change;
 mod draft;
 mod editor;
@@ -20,6 +21,7 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use aliases::with_alias;
 pub(crate) use change::{Action, Change};
 pub(crate) use path::{Step, path_of_name, path_of_steps};
 pub(crate) use places::{Spelling, respell, spellings, string_at};
@@ -67,7 +69,7 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
         draft.change(change).map_err(|reason| refusal(change, reason))?;
     }
     if let Some(edited) = verified(text, &syntax, &yaml, &draft) {
-        return Ok(format!("{mark}{edited}"));
+        return Ok(format!("{mark}{}", aliases::without_unused_anchors(edited)));
     }
 
     let reason = "cannot change this without changing other values. Write this part with plain \

@@ -72,7 +72,7 @@ impl Syntax {
     }
 
     /// Calls `visit` for this value and every value in it, in the order of the text.
-    pub(super) fn walk(&self, visit: &mut impl FnMut(&Self)) {
+    pub(super) fn walk<'s>(&'s self, visit: &mut impl FnMut(&'s Self)) {
         visit(self);
         for child in &self.children {
             child.value.walk(visit);

@@ -23,6 +23,39 @@ const EXECUTION: [&str; 6] =
 const EXECUTION_ARGUMENTS: [&str; 6] =
     ["upstream", "response.", "xds.cluster", "CLUSTER:", "UPSTREAM_HOST:", "UPSTREAM_"];
 
+/// Commands that mean the same in a listener with the same routes and our restoring filter.
+const ALIKE: [&str; 14] = [
+    "BYTES_RECEIVED",
+    "COMMON_DURATION",
+    "DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT",
+    "DURATION",
+    "DYNAMIC_METADATA",
+    "EMIT_TIME",
+    "REQUEST_DURATION",
+    "ROUTE_NAME",
+    "START_TIME",
+    "START_TIME_LOCAL",
+    "STREAM_ID",
+    "TRACE_ID",
+    "UNIQUE_ID",
+    "VIRTUAL_CLUSTER_NAME",
+];
+
+/// Headers that the filter's call lacks, but that are the same there as in attached mode. The filter
+/// replaces the first two in each mode, and the restoring filter brings the third back.
+const ALIKE_HEADERS: [&str; 3] = ["accept-encoding", "idempotency-key", "x-envoy-internal"];
+
+/// How the attributes begin by which an expression reads the connection, listener or filter state.
+const CONNECTION_ATTRIBUTES: [&str; 7] = [
+    "connection.",
+    "source.",
+    "destination.",
+    "request.protocol",
+    "filter_state",
+    "xds.listener",
+    "xds.filter_chain",
+];
+
 /// One command operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Command<'a> {
@@ -73,6 +106,21 @@ impl Command<'_> {
             "METADATA" if names_execution() => Source::Execution,
             "CEL" | "TYPED_CEL" | "COALESCE" if names_execution() => Source::Both,
             _ => Source::FirstListener,
+        }
+    }
+
+    /// Whether it may read the client's connection, its listener, its filter state, or a header that
+    /// the filter's call lacks. An internal listener has none of these. An unknown command counts.
+    pub(crate) fn reads_connection(&self) -> bool {
+        let mentions = |words: &[&str]| words.iter().any(|word| self.argument.contains(word));
+        let is_one_of =
+            |headers: &[&str]| headers.iter().any(|name| self.argument.eq_ignore_ascii_case(name));
+        match self.name {
+            "METADATA" => self.argument.starts_with("LISTENER"),
+            "CEL" | "TYPED_CEL" => mentions(&CONNECTION_ATTRIBUTES),
+            name if ALIKE.contains(&name) => false,
+            name if REQUEST_HEADER.contains(&name) && is_one_of(&ALIKE_HEADERS) => false,
+            _ => self.needs_first_listener(),
         }
     }
 

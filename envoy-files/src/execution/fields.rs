@@ -5,6 +5,8 @@
 //! The *first listener* is the one that the client is connected to. An execution skips its router.
 //! It goes straight to the route's cluster (a *direct call*), or through an internal listener.
 
+use super::commands::{Command, commands};
+use super::headers::{Side, formats};
 use crate::node::Node;
 use crate::read::Route;
 
@@ -31,10 +33,10 @@ pub(crate) enum Role {
     Nested,
     /// Only the filters of the first listener read it.
     ForFilters,
-    /// Retries, hedging, and their buffers. No execution has them, because a request may go
+    /// Retries, hedging, and their buffers. Each execution turns them off, because a request may go
     /// upstream only once each time that the filter claims its key.
     Retries,
-    /// A timeout. It does not apply to an execution, which only the rule's timeout ends.
+    /// A timeout. A direct call skips it.
     Timeout,
     /// It copies the request to another cluster.
     Mirrors,
@@ -164,6 +166,18 @@ pub(crate) fn first_effect<'a>(route: &Route<'a>) -> Option<Node<'a>> {
 pub(crate) fn first_listener_conditions<'a>(route: &Node<'a>) -> Vec<Node<'a>> {
     let conditions = ["match.tls_context", "match.dynamic_metadata", "match.filter_state"];
     conditions.iter().filter_map(|field| route.at(field)).collect()
+}
+
+/// The first condition of a route that reads the client's connection or filter state.
+pub(crate) fn condition_on_connection<'a>(route: &Route<'a>) -> Option<Node<'a>> {
+    ["match.tls_context", "match.filter_state"].iter().find_map(|field| route.node.at(field))
+}
+
+/// The first change of these `sides` for which a route reads the client's connection or filter
+/// state.
+pub(crate) fn change_by_connection<'a>(route: &Route<'a>, sides: &[Side]) -> Option<Node<'a>> {
+    let reads = |format| commands(format).iter().any(Command::reads_connection);
+    formats(route, sides).into_iter().find(|(_, format)| reads(format)).map(|(node, _)| node)
 }
 
 /// Whether an item of a `hash_policy` chooses the host by the client's address.

@@ -36,6 +36,8 @@ pub(crate) struct HeaderChange<'a> {
 }
 
 impl Side {
+    pub(crate) const BOTH: [Self; 2] = [Self::Request, Self::Response];
+
     pub(crate) const fn to_add(self) -> &'static str {
         match self {
             Self::Request => "request_headers_to_add",
@@ -77,6 +79,19 @@ pub(crate) fn header_changes<'a>(level: &Node<'a>, side: Side) -> Vec<HeaderChan
         changes.push(HeaderChange { name, edit: edit_of(&node), value, node });
     }
     changes
+}
+
+/// The format strings by which a route changes these `sides`, each with its place.
+pub(crate) fn formats<'a>(route: &Route<'a>, sides: &[Side]) -> Vec<(Node<'a>, &'a str)> {
+    let mut formats = Vec::new();
+    for level in levels(route) {
+        let changes = sides.iter().flat_map(|side| header_changes(&level, *side));
+        formats.extend(changes.map(|change| (change.node, change.value)));
+    }
+    for field in ["route.path_rewrite", "route.host_rewrite"] {
+        formats.extend(route.node.at(field).zip(route.node.text(field)));
+    }
+    formats
 }
 
 fn edit_of(item: &Node<'_>) -> Edit {

@@ -7,11 +7,10 @@
 mod commands;
 mod fields;
 mod headers;
-mod hedging;
 
 pub(crate) use commands::{Command, Source, commands, commands_within, replace_commands};
 pub(crate) use fields::{
-    Level, Role, first_effect, first_listener_conditions, hashes_by_address, messages,
+    Role, change_by_connection, condition_on_connection, first_effect, first_listener_conditions,
+    hashes_by_address, messages,
 };
-pub(crate) use headers::{Edit, HeaderChange, Side, header_changes, is_forwarded, levels};
-pub(crate) use hedging::{HEDGE, has_retry_policy, may_hedge};
+pub(crate) use headers::{Edit, HeaderChange, Side, formats, header_changes, levels};

@@ -1,6 +1,6 @@
 //! `envoy-config --into`: decides whether the filter can call a route's cluster itself (*direct*)
-//! without changing what the upstream gets. Otherwise the call needs an internal listener with a
-//! copy of the route.
+//! without changing what the upstream gets. Otherwise the call needs an internal listener with the
+//! user's routes.
 
 use latchkey_core::config::Rule;
 
@@ -10,7 +10,7 @@ use super::reach::Reach;
 use super::request::IntoRequest;
 use crate::execution::{Side, first_effect, header_changes, levels};
 use crate::node::Node;
-use crate::read::{Filter, Route, http_options};
+use crate::read::{Filter, Route, http_options, is_generated};
 
 /// Settings of the router that change no request and no response.
 const ROUTER: [&str; 2] = ["dynamic_stats", "start_child_span"];
@@ -65,7 +65,8 @@ pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
     // Envoy marks a direct call with `x-envoy-internal`. Only its cluster can remove that mark, and
     // then removes it from all requests: also those of internal clients, and the calls of other
     // filters.
-    let needs_mark = target.gateway.managers.iter().any(|manager| {
+    let mut of_user = target.gateway.managers.iter().filter(|it| !is_generated(&it.listener));
+    let needs_mark = of_user.any(|manager| {
         manager.node.get("internal_address_config").is_some()
             || filters::of_user(manager)
                 .any(|filter| clusters.iter().any(|name| calls(filter, name)))

@@ -28,8 +28,10 @@ const PLUGIN: &str = "/typed_config/config";
 const FILE_FIELD: &str = "vm_config.code.local.filename";
 const VARIABLES_FIELD: &str = "vm_config.environment_variables.host_env_keys";
 
-const COMMENT: &str =
-    "Latchkey guards the requests that match its rules. Add other filters above it.";
+const COMMENT: &str = "Latchkey guards the requests that match its rules.";
+
+/// Ends the comment above the first of our filters.
+const NEW_FILTERS: &str = "Add your own filters above this line.";
 
 /// Plans to put the filter with these `rules` before the router, between its `carriers`. An
 /// existing filter is updated, and moved if necessary.
@@ -63,6 +65,13 @@ pub(super) fn place(
         None => Position { insert_before: end, stay_at: None },
     };
     put_helpers(list.path(), all, &old, &helpers, position, plan);
+    let comment =
+        if helpers.is_empty() { format!("{COMMENT} {NEW_FILTERS}") } else { COMMENT.to_owned() };
+    let insert = |filter, plan: &mut Plan| {
+        let filter = with_rules(filter, rules, request, plan)?;
+        plan.change(Change::insert(list.path(), end, filter).with_comment(&comment));
+        Ok::<_, InputError>(())
+    };
 
     match (target.guard, kept_at) {
         (Some(guard), Some(_)) => update(guard, rules, request, plan)?,
@@ -70,9 +79,9 @@ pub(super) fn place(
             let moved = guard.filter().node.clone();
             plan.change(Change::remove(moved.path()));
             plan.explain("Latchkey now comes after all your filters.".to_owned());
-            insert(list.path(), end, moved.value().clone(), rules, request, plan)?;
+            insert(moved.value().clone(), plan)?;
         }
-        (None, _) => insert(list.path(), end, new_filter(target), rules, request, plan)?,
+        (None, _) => insert(new_filter(target), plan)?,
     }
 
     let old = indexes_of(all, &CARRIERS_AFTER);
@@ -155,15 +164,20 @@ fn put_helpers(
     for index in old {
         plan.change(Change::remove(all[*index].node.path()));
     }
-    for filter in wanted {
-        let purpose = match filter["name"].as_str() {
-            Some(ROUTE_REFRESHER) => "makes Envoy choose the route again after your filters",
-            Some(name) if CARRIERS_BEFORE.contains(&name) => {
-                "carries values to and from the internal listener"
-            }
-            _ => "removes the carried values from unguarded requests",
-        };
-        let comment = format!("Latchkey generated this filter. It {purpose}.");
+    for (index, filter) in wanted.iter().enumerate() {
+        let name = filter["name"].as_str().unwrap_or_default();
+        let is_after = CARRIERS_AFTER.contains(&name);
+        let mut comment = if is_after {
+            "Latchkey removes the saved values from unguarded requests."
+        } else if name == ROUTE_REFRESHER {
+            "Latchkey makes Envoy choose the route again."
+        } else {
+            "Latchkey saves values for its internal listener."
+        }
+        .to_owned();
+        if index == 0 && !is_after {
+            comment += &format!(" {NEW_FILTERS}");
+        }
         plan.change(Change::insert(list, insert_before, filter.clone()).with_comment(comment));
     }
 }
@@ -199,16 +213,13 @@ pub(super) fn update(
     Ok(())
 }
 
-/// Plans to insert `filter` into `list` before the index `before`, with the `rules`, their
-/// variables, and the requested WebAssembly file.
-fn insert(
-    list: &str,
-    before: usize,
+/// Gives `filter` the `rules`, their variables, and the requested WebAssembly file.
+fn with_rules(
     mut filter: Value,
     rules: &Document,
     request: &IntoRequest,
     plan: &mut Plan,
-) -> Result<(), InputError> {
+) -> Result<Value, InputError> {
     let config = rules.config()?;
     let mut file = None;
     if let Some(plugin) = filter.pointer_mut(PLUGIN).filter(|plugin| plugin.is_object()) {
@@ -225,8 +236,7 @@ fn insert(
     }
 
     record_filter(&config, rules, file.as_deref(), plan);
-    plan.change(Change::insert(list, before, filter).with_comment(COMMENT));
-    Ok(())
+    Ok(filter)
 }
 
 /// Records what the rest of the plan and the command need to know about a filter.

@@ -27,13 +27,9 @@ const PASSIVE: [&str; 17] = [
     "Tap",
 ];
 
-/// Types of filters that change only what their configuration names, and the headers in
-/// [`IMPLIED`].
+/// Types of filters that change little more than what their configuration names.
 const DECLARATIVE: [&str; 5] =
     ["ApiKeyAuth", "BasicAuth", "Decompressor", "HeaderMutation", "JwtAuthentication"];
-
-/// Headers that such a filter may change although its configuration does not name them.
-const IMPLIED: [&str; 3] = ["authorization", "content-encoding", "cookie"];
 
 /// More [`DECLARATIVE`] filters. Their type is only called `Config`, so we know them by package.
 const DECLARATIVE_PACKAGES: [&str; 3] = ["header_to_metadata", "set_metadata", "set_filter_state"];
@@ -85,16 +81,6 @@ pub(super) fn is_known(filter: &Filter<'_>) -> bool {
         || is_declarative(filter)
         || PROGRAMS.contains(&filter.kind)
         || WITH_ROUTER.iter().any(|(name, _)| *name == package(filter))
-}
-
-/// Whether any of the user's filters may change the header, or write the namespace of metadata,
-/// that has this `name`. `name` is in lower case.
-pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
-    of_user(manager).filter(|filter| !is_passive(filter)).any(|filter| {
-        !is_declarative(filter)
-            || IMPLIED.contains(&name)
-            || manager.settings(filter).to_ascii_lowercase().contains(name)
-    })
 }
 
 /// Whether a filter may make Envoy forget the route that it has chosen. Lua does so with every

@@ -174,9 +174,7 @@ fn targets<'a>(
     for manager in candidates {
         let guard = guards.iter().find(|guard| std::ptr::eq(guard.manager, manager));
         let rules = rules::for_manager(guard, guards, envoy, request)?;
-        let has_rules_file = request.rules.is_some() && !request.is_from_flags;
-        let target =
-            Target { gateway, manager, guard, config: rules.config()?, rules, has_rules_file };
+        let target = Target { gateway, manager, guard, config: rules.config()?, rules };
         if guard.is_some() || is_reached(&target) {
             targets.push(target);
         } else {

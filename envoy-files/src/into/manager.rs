@@ -2,7 +2,7 @@
 //! requests go upstream on the client's stream (*attached*), or by the filter's own call to the
 //! cluster (*direct*) or an internal listener.
 //!
-//! That *internal listener* is generated, and copies or shares the user's routes. A rule's `Reach`
+//! That *internal listener* is generated, and shares the user's routes. A rule's `Reach`
 //! is the routes that its requests can take. `target.guard` is the Latchkey filter that the manager
 //! already has. `plan.gains` lists what the edits improve, for `latchkey check`.
 
@@ -20,10 +20,12 @@ use super::{
 };
 use crate::checks::Retries;
 use crate::edit::Change;
+use crate::execution::{Side, change_by_connection, condition_on_connection};
 use crate::input::{Document, InputError};
-use crate::lint::{Lint, RESTART};
-use crate::read::{Guard, Route, has_tls, may_use_http2};
-use crate::rules::{execute_cluster, fit_waits_to_timeouts, is_direct};
+use crate::lint::Lint;
+use crate::node::Node;
+use crate::read::{Guard, Route, has_tls};
+use crate::rules::{execute_cluster, fit_waits_to_timeouts};
 
 /// The value of a route's `timeout` that turns it off.
 const NO_TIMEOUT_MS: u64 = 0;
@@ -66,7 +68,7 @@ pub(super) fn plan(
 
     let all = &target.config.rules;
     let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
-    let modes = choose_all(target, &reaches, request)?;
+    let modes = choose_all(target, &reaches, request, plan);
     let listener = listener(target, &modes, &reaches, kept, plan)?;
     // Without a listener, no rule has the mode that needs its name.
     let listener_name = listener.as_ref().map(|listener| listener.name.clone()).unwrap_or_default();
@@ -77,7 +79,7 @@ pub(super) fn plan(
         let written_rule = &written["rules"][index];
 
         let mut execute = execute(mode, &listener_name, &written_rule["execute"]);
-        plan_execute(target, request, rule, reach, mode, &mut execute, plan);
+        plan_execute(target, rule, reach, mode, &mut execute, plan);
         changes.push(Change::set(format!("rules[{index}].execute"), execute));
 
         if let Some(payload) = jwt::plan(target, rule, reach, written_rule, plan) {
@@ -105,11 +107,10 @@ pub(super) fn plan(
 }
 
 /// Completes a rule's new `execute`, and adds to `plan` what its `mode` gains, loses or cannot do.
-fn plan_execute(
-    target: &Target<'_>,
-    request: &IntoRequest,
+fn plan_execute<'a>(
+    target: &Target<'a>,
     rule: &Rule,
-    reach: &Reach<'_>,
+    reach: &Reach<'a>,
     mode: &Mode,
     execute: &mut Value,
     plan: &mut Plan,
@@ -122,16 +123,21 @@ fn plan_execute(
         ));
     }
 
-    // The rule has been direct so far, and Envoy's logs or counters miss direct calls.
-    if is_direct(rule) && inner::is_monitored(target, reach) {
-        if *mode != Mode::Direct {
-            plan.gains.insert(inner::GAIN);
-        } else if direct::is_chosen(target, rule, request) {
-            // An explicit `mode` tells later runs that the user has chosen `direct`.
-            execute["mode"] = "detached".into();
-        } else {
-            explain_unmonitored(rule, plan);
-        }
+    if rule.execute != Execute::Attached
+        && let Some(setting) = reader_of_connection(target, rule, reach)
+    {
+        plan.explain(format!(
+            "The rule `{}` is attached, because its requests can take the route in {}, which needs \
+             a value that only the client's listener has. To detach the rule, let a \
+             `header_mutation` filter before Latchkey read that value instead.",
+            rule.name,
+            target.line(setting.path())
+        ));
+    }
+
+    if *mode == Mode::Direct {
+        // An explicit `mode` tells later runs that the user has chosen `direct`.
+        execute["mode"] = "detached".into();
     }
 
     if *mode != Mode::Attached {
@@ -139,17 +145,14 @@ fn plan_execute(
             obstacle.refuse(target, plan);
         }
         fit_timeout(target, rule, reach, execute, plan);
+        if *mode == Mode::Inner {
+            for obstacle in obstacles::of_chance(reach) {
+                obstacle.refuse(target, plan);
+            }
+        }
     } else if !rule.key.is_session {
         plan.explain("In attached mode, a client that hangs up leaves a stuck key.".to_owned());
     }
-}
-
-fn explain_unmonitored(rule: &Rule, plan: &mut Plan) {
-    plan.explain(format!(
-        "The rule `{}` stays direct, so Envoy's logs and counters miss its calls. To change that, \
-         give it `\"execute\": {{ \"cluster\": \"latchkey_execute\" }}`. Then {RESTART}.",
-        rule.name
-    ));
 }
 
 fn explain_unknown_filters(target: &Target<'_>, plan: &mut Plan) {
@@ -166,20 +169,18 @@ fn explain_unknown_filters(target: &Target<'_>, plan: &mut Plan) {
 
 /// Adds a generated listener to the plan, unless another manager already shares it.
 fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
-    let Listener { name, value, cluster, changes, obstacles, .. } = listener;
-    for change in changes {
-        plan.change(change);
-    }
-    for obstacle in obstacles {
+    let Listener { name, value, cluster, .. } = listener;
+    if let Some(obstacle) = inner::unseen_routes(target) {
         obstacle.refuse(target, plan);
     }
 
     match plan.inner.iter().find(|planned| planned.name == name) {
         None => {
             let discovered_in = target.discovered_in().map(str::to_owned);
-            plan.inner.push(InternalListener { name, value, cluster, discovered_in });
+            let table = target.table();
+            plan.inner.push(InternalListener { name, value, cluster, table, discovered_in });
         }
-        Some(planned) if planned.value == value => {}
+        Some(planned) if planned.value == value && has_same_table(target, planned) => {}
         Some(_) => {
             let what = "another filter chain has the same listener, name and match, so their \
                         guarded requests could be mixed up";
@@ -338,48 +339,63 @@ fn plan_rules_only(
 }
 
 /// The mode of each rule.
-fn choose_all(
-    target: &Target<'_>,
-    reaches: &[Reach<'_>],
+fn choose_all<'a>(
+    target: &Target<'a>,
+    reaches: &[Reach<'a>],
     request: &IntoRequest,
-) -> Result<Vec<Mode>, InputError> {
-    let rules = target.config.rules.iter().zip(reaches);
-    let mut modes: Vec<Mode> =
-        rules.map(|(rule, reach)| choose(target, rule, reach, request)).collect();
-
-    // This listener is only a trial, so it needs no name.
-    if generate(target, "", &modes, reaches)?.is_some_and(|listener| listener.carries_requests()) {
-        // A direct call would show the service the headers that carry values to the listener.
-        for mode in modes.iter_mut().filter(|mode| **mode == Mode::Direct) {
-            *mode = Mode::Inner;
+    plan: &mut Plan,
+) -> Vec<Mode> {
+    let mut modes = Vec::new();
+    for (rule, reach) in target.config.rules.iter().zip(reaches) {
+        let mode = choose(target, rule, reach, request);
+        if mode == Mode::Inner && direct::is_chosen(target, rule, request) {
+            plan.explain(format!(
+                "The rule `{}` asks for a direct call, but uses the internal listener, because a \
+                 direct call would skip a setting of its route, listener or cluster.",
+                rule.name
+            ));
         }
+        modes.push(mode);
     }
-    Ok(modes)
+    modes
 }
 
-fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoRequest) -> Mode {
-    if request.attached || rule.execute == Execute::Attached || target.needs_client_connection(rule)
-    {
+fn choose<'a>(target: &Target<'a>, rule: &Rule, reach: &Reach<'a>, request: &IntoRequest) -> Mode {
+    let needs_router =
+        target.needs_client_connection(rule) || reader_of_connection(target, rule, reach).is_some();
+    if request.attached || rule.execute == Execute::Attached || needs_router {
         return Mode::Attached;
     }
-    // Envoy cuts a direct call when CDS replaces its cluster. A change of mode needs a restart, so
-    // a filter that calls directly goes on until its rule asks for more.
-    let mut clusters = reach.routes.iter().flat_map(Route::clusters);
-    let may_be_cut =
-        clusters.any(|name| target.gateway.can_replace(name)) && !target.was_direct(rule);
-    // A later route may need the listener, whose cluster would then need a restart.
-    let can_change = target.rds().is_some() || target.discovered_in().is_some();
-    let stays_direct = direct::is_chosen(target, rule, request) || target.reloads_direct(rule);
-    // Only the listener can tell whether a refused HTTP/2 stream was sent.
-    let has_http2 =
-        reach.all().flat_map(|route| target.gateway.clusters_of(route)).any(may_use_http2);
-    let gains_by_listener = can_change || has_http2 || inner::is_monitored(target, reach);
-    let prefers_listener = gains_by_listener && !stays_direct;
 
-    if direct::needs_listener(target, reach) || may_be_cut || prefers_listener {
-        Mode::Inner
-    } else {
+    // A direct call skips each later edit of its route, so only the user can choose it.
+    if direct::is_chosen(target, rule, request) && !direct::needs_listener(target, reach) {
         Mode::Direct
+    } else {
+        Mode::Inner
+    }
+}
+
+/// The setting by which one of the rule's routes reads the client's connection, unless the user
+/// wants the rule detached anyway. The check of the result then refuses the file.
+fn reader_of_connection<'a>(
+    target: &Target<'a>,
+    rule: &Rule,
+    reach: &Reach<'a>,
+) -> Option<Node<'a>> {
+    let reader = |route: &Route<'a>, sides: &[Side]| {
+        condition_on_connection(route).or_else(|| change_by_connection(route, sides))
+    };
+    let usual = reach.routes.iter().find_map(|route| reader(route, &Side::BOTH));
+    // A client could choose such a spelling, so that its own value of a header reaches the service.
+    let other = || reach.fallbacks.iter().find_map(|route| reader(route, &[Side::Request]));
+    usual.or_else(other).filter(|_| !target.is_detached_by_choice(rule))
+}
+
+/// Whether the `planned` listener follows each edit of the target's routes.
+fn has_same_table(target: &Target<'_>, planned: &InternalListener) -> bool {
+    match (target.table(), &planned.table) {
+        (Some(own), Some(other)) => target.gateway.is_written_once(&own, other),
+        (own, other) => own == *other,
     }
 }
 
@@ -393,7 +409,9 @@ fn listener(
     plan: &Plan,
 ) -> Result<Option<Listener>, InputError> {
     let can_share = |other: &&InternalListener| {
-        other.discovered_in.is_none() && target.discovered_in().is_none()
+        other.discovered_in.is_none()
+            && target.discovered_in().is_none()
+            && has_same_table(target, other)
     };
     for other in plan.inner.iter().filter(can_share) {
         let listener = generate(target, &other.name, modes, reaches)?;

@@ -2,9 +2,8 @@
 //!
 //! Latchkey becomes the last filter before the router. So each of the user's filters sees the
 //! request and the response once, on the client's own stream, and none is copied. What is left is
-//! the work of the router. If a route changes nothing, the filter calls its cluster (`direct`).
-//! Otherwise it calls an internal listener, which is generated from the user's routes (`inner/`).
-//! So does a listener whose routes can change while Envoy runs.
+//! the work of the router. For that, the filter calls an internal listener that shares the user's
+//! routes (`inner/`). If a route changes nothing, a rule can ask to call its cluster (`direct`).
 //!
 //! A module here imports only from earlier lines of this list:
 //!
@@ -38,9 +37,7 @@ mod request;
 mod resources;
 mod rules;
 
-pub(crate) use findings::{
-    RulesCopy, check, compare_rules, has_exact_copy, note_chosen_timeouts, rules_outdated,
-};
+pub(crate) use findings::{RulesCopy, check, compare_rules, has_exact_copy, rules_outdated};
 pub use fit::into;
 pub use remove::remove;
 pub use request::{Fitted, IntoError, IntoRequest, Removed};

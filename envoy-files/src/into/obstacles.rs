@@ -2,7 +2,7 @@
 //! settings that cannot be reproduced when the filter sends the request upstream itself
 //! (*detached*).
 //!
-//! The filter then calls an *internal listener* that has copies of the routes. That listener lacks
+//! The filter then calls an *internal listener* that has the same routes. That listener lacks
 //! what only the client's listener (the *first*) knows, such as the connection and filter state.
 
 use latchkey_core::config::Rule;
@@ -18,7 +18,7 @@ use crate::execution::{
 };
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::{RULE, Route, http_options, lb_endpoints};
+use crate::read::{RULE, Route, http_options};
 
 /// The advice for most obstacles.
 pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that \
@@ -29,6 +29,8 @@ pub(super) const DYNAMIC: &str = "a copy of your listeners, named with `--resour
     docs/control-plane.md. For Envoy Gateway or Istio, use `latchkey envoy-config --for`";
 
 const LISTED_ROUTES: &str = "a list of routes in `route_config`, or routes that come by `rds`";
+
+const CHANCE: &str = "match.runtime_fraction";
 
 const OWN_ROUTE: &str = "a separate route for guarded requests, without this setting";
 
@@ -203,8 +205,52 @@ pub(super) fn of_reach(target: &Target<'_>, reach: &Reach<'_>) -> Vec<Obstacle> 
     all
 }
 
-/// The obstacles for a copy of this route in an internal listener.
-pub(super) fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> {
+/// The routes that chance chooses, if the filters have other settings for the routes that the
+/// request takes otherwise. Two listeners that share their routes draw twice, so a request could skip
+/// the authorisation of the route that it finally takes.
+pub(super) fn of_chance(reach: &Reach<'_>) -> Vec<Obstacle> {
+    let what = "`runtime_fraction` chooses between routes with different `typed_per_filter_config`";
+    let mut all = Vec::new();
+    let way_out = "a route right after this one, with the same settings and the same `match`, but \
+                   without `runtime_fraction`";
+    for route in reach.all() {
+        if let Some(chance) = route.node.at(CHANCE)
+            && has_unlike_alternative(route, reach)
+        {
+            all.push(Obstacle::new(&chance, what).or_else(way_out));
+        }
+    }
+    all
+}
+
+/// Whether a request that just misses `route` can take a later one with other settings of filters.
+fn has_unlike_alternative(route: &Route<'_>, reach: &Reach<'_>) -> bool {
+    let settings = |of: &Node<'_>| of.get("typed_per_filter_config").map(|it| it.value().clone());
+    let is_reached = |node: &&Node<'_>| reach.all().any(|other| other.node.path() == node.path());
+
+    let siblings = route.host.items("routes");
+    let after = siblings.iter().skip_while(|other| other.path() != route.node.path()).skip(1);
+    for later in after.filter(is_reached) {
+        if settings(later) != settings(&route.node) {
+            return true;
+        }
+        if conditions(later) == conditions(&route.node) && later.at(CHANCE).is_none() {
+            // This route takes each request that chance has turned away.
+            return false;
+        }
+    }
+    false
+}
+
+/// The fields of a route's `match`, apart from its chance.
+fn conditions(route: &Node<'_>) -> Vec<(String, Value)> {
+    let fields = route.get("match").map(|conditions| conditions.fields()).unwrap_or_default();
+    let others = fields.into_iter().filter(|(name, _)| name != "runtime_fraction");
+    others.map(|(name, field)| (name, field.value().clone())).collect()
+}
+
+/// The obstacles for this route in an internal listener.
+fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> {
     let mut all = Vec::new();
     for (level, message) in messages(route) {
         for (name, field) in message.fields() {
@@ -237,7 +283,7 @@ pub(super) fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> 
     }
 
     for cluster in target.gateway.clusters_of(route) {
-        all.extend(of_cluster(target, cluster));
+        all.extend(of_cluster(cluster));
     }
     all
 }
@@ -269,7 +315,7 @@ fn of_field(route: &Route<'_>, role: Role, name: &str, field: &Node<'_>) -> Opti
     }
 }
 
-fn of_cluster(target: &Target<'_>, cluster: &Node<'_>) -> Vec<Obstacle> {
+fn of_cluster(cluster: &Node<'_>) -> Vec<Obstacle> {
     let name = cluster.text("name").unwrap_or_default();
     let mut all = Vec::new();
     let mut add = |field: &str, what: &str| {
@@ -300,9 +346,6 @@ fn of_cluster(target: &Target<'_>, cluster: &Node<'_>) -> Vec<Obstacle> {
     if text("load_balancing_policy").contains("override_host") {
         add("load_balancing_policy", "lets filters choose its host (`override_host`)");
     }
-    if filters::may_change(target.manager, SUBSETS) && has_typed_subsets(cluster) {
-        add("lb_subset_config", "has subsets whose values are not strings (`lb_subset_config`)");
-    }
 
     if let Some(options) = http_options(cluster) {
         all.extend(
@@ -311,17 +354,6 @@ fn of_cluster(target: &Target<'_>, cluster: &Node<'_>) -> Vec<Obstacle> {
         all.extend(options.items("hash_policy").iter().filter_map(hash_by_state));
     }
     all
-}
-
-/// The namespace of metadata by which filters and routes choose a subset of a cluster.
-pub(super) const SUBSETS: &str = "envoy.lb";
-
-/// Whether a host's subset has a value that is not a string. A header brings the value to the
-/// internal listener as a string, which equals no number and no boolean.
-fn has_typed_subsets(cluster: &Node<'_>) -> bool {
-    let namespaces = lb_endpoints(cluster).filter_map(|host| host.at("metadata.filter_metadata"));
-    let mut values = namespaces.filter_map(|metadata| metadata.value().get(SUBSETS)?.as_object());
-    values.any(|subset| !subset.values().all(Value::is_string))
 }
 
 /// An obstacle if `owner` has a rate limit that is charged after the response, by the host that has

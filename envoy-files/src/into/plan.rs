@@ -14,7 +14,6 @@ use crate::input::Document;
 use crate::lint::Lint;
 use crate::node::Node;
 use crate::read::{Gateway, Guard, Manager};
-use crate::rules::is_direct;
 use crate::yaml::FILES;
 
 /// A generated internal listener.
@@ -23,6 +22,8 @@ pub(super) struct InternalListener {
     pub(super) name: String,
     pub(super) value: Value,
     pub(super) cluster: Value,
+    /// The path of the table of routes that it repeats. `None` if routes come by RDS.
+    pub(super) table: Option<String>,
     /// The path of the list in a file for discovery that has the client's listener. `None` if that
     /// listener is in the bootstrap.
     pub(super) discovered_in: Option<String>,
@@ -74,34 +75,23 @@ pub(super) struct Target<'a> {
     pub(super) rules: Document,
     /// `rules`, parsed.
     pub(super) config: Config,
-    /// Whether `rules` come from the user's own file, in which `--into` has filled in nothing.
-    pub(super) has_rules_file: bool,
 }
 
 impl Target<'_> {
-    /// Whether the filter calls the route's cluster itself (*direct*) for this rule, both in the
-    /// file and as requested.
-    pub(super) fn was_direct(&self, rule: &Rule) -> bool {
-        let rules =
-            self.guard.and_then(Guard::config).map(|config| config.rules).unwrap_or_default();
-        is_direct(rule) && rules.iter().any(|old| old.name == rule.name && is_direct(old))
-    }
-
-    /// Whether the rule is direct, and a running Envoy reloads its listener (LDS).
-    ///
-    /// Such a rule should stay direct. Envoy would load the changed rule at once, but not the new
-    /// cluster that the rule would then call.
-    pub(super) fn reloads_direct(&self, rule: &Rule) -> bool {
-        self.discovered_in().is_some() && self.was_direct(rule)
-    }
-
-    /// Whether the rule has to be attached because of client certificates. A user who knows the
-    /// routes can still write `"mode": "detached"`.
-    pub(super) fn needs_client_connection(&self, rule: &Rule) -> bool {
+    /// Whether the user has written `"mode": "detached"` for the rule, and so knows its routes.
+    pub(super) fn is_detached_by_choice(&self, rule: &Rule) -> bool {
         let index = self.config.rules.iter().position(|other| other.name == rule.name);
-        self.manager.may_get_certificate_routes()
-            && self.rules.json()["rules"][index.unwrap_or_default()]["execute"]["mode"]
-                != "detached"
+        self.rules.json()["rules"][index.unwrap_or_default()]["execute"]["mode"] == "detached"
+    }
+
+    /// Whether the rule has to be attached, because a later route may read a client's certificate.
+    pub(super) fn needs_client_connection(&self, rule: &Rule) -> bool {
+        self.manager.may_get_certificate_routes() && !self.is_detached_by_choice(rule)
+    }
+
+    /// The path of the manager's table of routes. `None` if routes come by RDS.
+    pub(super) fn table(&self) -> Option<String> {
+        self.manager.node.get("route_config").map(|table| table.path().to_owned())
     }
 
     /// The path of the list that has the listener, if that is in a file for discovery (LDS).

@@ -28,8 +28,8 @@ const LISTENER_TYPE: &str = "type.googleapis.com/envoy.config.listener.v3.Listen
 /// Where `latchkey serve` listens for gateways by default.
 const STATE_PORT: u16 = 7070;
 
-const LISTENER_COMMENT: &str = "Latchkey generated this from your routes. If they change, run \
-                                `latchkey envoy-config --into` again.";
+const LISTENER_COMMENT: &str = "Latchkey sends guarded requests through this listener, which has \
+                                your routes. Do not edit it.";
 
 /// Plans to add or update the shared parts that `plan` needs, and to remove the generated ones that
 /// nothing uses. `kept` names the internal listeners that unchanged Latchkey filters call.
@@ -82,6 +82,7 @@ pub(super) fn plan(
     } else if !unused.is_empty() && !others_need_extension {
         remove_extension(bootstrap, plan);
     }
+    plan.inner = listeners;
     Ok(())
 }
 
@@ -159,9 +160,8 @@ fn put_listener(gateway: &Gateway<'_>, listener: &InternalListener, plan: &mut P
 /// Replaces the `old` item, or appends `item` to `list`. If that changes an item, `plan.gains` gets
 /// what the new one improves, for `latchkey check` to report.
 fn put(old: Option<&Node<'_>>, list: &str, item: Value, comment: &str, plan: &mut Plan) {
-    if let Some(old) = old.filter(|old| *old.value() != item) {
-        let waits_longer = inner::ejection::waits_longer(&item, old.value());
-        plan.gains.insert(if waits_longer { inner::ejection::GAIN } else { inner::GAIN });
+    if old.is_some_and(|old| *old.value() != item) {
+        plan.gains.insert(inner::GAIN);
     }
     plan.change(match old {
         Some(old) => Change::set(old.path(), item),

@@ -4,7 +4,7 @@
 use latchkey_core::config::{Config, PathMatch, Rule};
 
 use super::routes::{RULE, Route, Traffic};
-use super::{Filter, Gateway, Guard, HTTP_2, Manager, protocol};
+use super::{Dots, Filter, Gateway, Guard, HTTP_2, Manager, is_generated, protocol};
 use crate::finding::Place;
 
 /// What a lint checks: a Latchkey filter with its configuration.
@@ -54,6 +54,20 @@ impl<'a> Case<'a> {
         has_root_path && self.leads_to_http2(rule)
     }
 
+    /// The routes that the rule's requests can also take, with another spelling of their path.
+    pub(crate) fn routes_of_other_spellings(&self, rule: &Rule, dots: Dots) -> Vec<Route<'a>> {
+        let mut routes = self.gateway.routes_of_other_spellings(self.guard.manager, rule, dots);
+        routes.retain(|route| route.runs(self.guard.filter()));
+        routes
+    }
+
+    /// Whether `..` can reach the router of the internal listener `inner`. The one that `--into`
+    /// generates refuses such a path.
+    pub(crate) fn dots_in(&self, inner: &Manager<'_>) -> Dots {
+        let resolves_dots = self.guard.manager.node.is_true("normalize_path");
+        if resolves_dots || is_generated(&inner.listener) { Dots::Stop } else { Dots::Pass }
+    }
+
     /// Whether a route of the rule leads to a cluster that speaks HTTP/2, as gRPC needs.
     pub(crate) fn leads_to_http2(&self, rule: &Rule) -> bool {
         let routes = self.routes(rule);
@@ -74,8 +88,10 @@ impl<'a> Case<'a> {
         // With the same routes, an execution takes the route of its request.
         let own = self.guard.manager;
         let rds_name = |manager: &Manager<'a>| manager.node.text("rds.route_config_name");
+        let table = |manager: &Manager<'a>| manager.node.get("route_config").map(|it| it.value());
         let has_same_routes = std::ptr::eq(manager, own)
-            || rds_name(own).is_some_and(|name| rds_name(manager) == Some(name));
+            || rds_name(own).is_some_and(|name| rds_name(manager) == Some(name))
+            || (manager.restores_context() && table(own).is_some() && table(own) == table(manager));
         if has_same_routes {
             return self.routes(rule);
         }

@@ -12,9 +12,12 @@ const OURS: &str = "latchkey";
 /// The filters that `--into` puts on both sides of Latchkey, to carry values to an internal
 /// listener.
 pub(crate) const CARRIER_BEFORE: &str = "latchkey_carry";
-pub(crate) const CARRIER_AFTER: &str = "latchkey_carry_end";
+const CARRIER_AFTER: &str = "latchkey_carry_end";
 
-/// The filter before these, which makes Envoy choose the route again.
+/// The filter that gives an internal listener the request's metadata and the client's address.
+pub(crate) const RESTORE: &str = "latchkey_context_restore";
+
+/// The filter before the carriers, which makes Envoy choose the route again.
 pub(crate) const ROUTE_REFRESHER: &str = "latchkey_route";
 
 /// The filter that `--into` adds to a cluster, to remove `x-envoy-internal`.

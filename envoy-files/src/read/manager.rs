@@ -1,7 +1,7 @@
 //! Reads a listener's HTTP connection managers, each as a `Manager` with its filter chain, HTTP
 //! filters and upgrades.
 
-use super::{Filter, Node};
+use super::{Filter, Node, RESTORE};
 
 /// An HTTP connection manager.
 pub(crate) struct Manager<'a> {
@@ -76,6 +76,11 @@ impl<'a> Manager<'a> {
             .iter()
             .any(|field| self.node.at(field).is_some());
         has_dynamic_routes && self.asks_for_certificates()
+    }
+
+    /// Whether this internal listener has [`RESTORE`], and so can share a client's routes.
+    pub(crate) fn restores_context(&self) -> bool {
+        self.filters.iter().any(|filter| filter.name() == RESTORE)
     }
 
     /// Whether the later filters and the routes see another path than this `filter` does.

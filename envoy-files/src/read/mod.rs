@@ -21,6 +21,7 @@ mod resources;
 mod routes;
 mod routing;
 mod script;
+mod spellings;
 mod unreadable;
 
 use latchkey_core::config::Config;
@@ -38,8 +39,8 @@ pub(crate) use cluster::{
 pub(crate) use conditions::{Changes, Input, removes_token};
 pub(crate) use control_plane::{ControlPlane, SIDECAR_LISTENER};
 pub(crate) use filter::{
-    CARRIER_AFTER, CARRIER_BEFORE, CARRIERS_AFTER, CARRIERS_BEFORE, Filter, GIVEN_ROUTE_NAME,
-    HEADER_REMOVAL, NOT_INTERNAL, REPLY_MAPPER, ROUTE_REFRESHER, START_V8,
+    CARRIER_BEFORE, CARRIERS_AFTER, CARRIERS_BEFORE, Filter, GIVEN_ROUTE_NAME, HEADER_REMOVAL,
+    NOT_INTERNAL, REPLY_MAPPER, RESTORE, ROUTE_REFRESHER, START_V8,
 };
 pub(crate) use guard::Guard;
 pub(crate) use hosts::VirtualHosts;
@@ -48,6 +49,7 @@ pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
 pub(crate) use routes::{RULE, Route, Traffic};
 pub(crate) use routing::{Choice, Handling, Routing, handling, handlings};
 pub(crate) use script::plain_code;
+pub(crate) use spellings::Dots;
 
 /// The cluster of the internal listener, for rules that name none.
 pub(crate) const EXECUTE_CLUSTER: &str = "latchkey_execute";
@@ -244,10 +246,21 @@ impl<'a> Gateway<'a> {
         Inner::Managers(managers)
     }
 
-    /// A manager's routes, if they are in this document.
+    /// See [`Yaml::is_written_once`].
+    pub(crate) fn is_written_once(&self, one: &str, other: &str) -> bool {
+        self.yaml.is_written_once(one, other)
+    }
+
+    /// A manager's routes, if they are in this document. A generated listener that repeats the
+    /// user's table gives that table, so that findings name the lines which the user can edit.
     pub(crate) fn route_config(&self, manager: &Manager<'a>) -> Option<Node<'a>> {
         if let Some(inline) = manager.node.get("route_config") {
-            return Some(inline);
+            if !is_generated(&manager.listener) {
+                return Some(inline);
+            }
+            let of_user = self.managers.iter().filter(|other| !is_generated(&other.listener));
+            let mut tables = of_user.filter_map(|other| other.node.get("route_config"));
+            return Some(tables.find(|table| table.value() == inline.value()).unwrap_or(inline));
         }
         let name = manager.node.text("rds.route_config_name")?;
         self.route_configs.iter().find(|config| config.text("name") == Some(name)).cloned()

@@ -151,6 +151,33 @@ impl Source {
         self.with_texts(&texts)
     }
 
+    /// The configuration in which the field `copy` repeats `original`, as an alias where that is
+    /// possible.
+    pub(crate) fn repeating(
+        &self,
+        original: &Node<'_>,
+        copy: &Node<'_>,
+    ) -> Result<Self, InputError> {
+        if self.yaml.is_written_once(original.path(), copy.path()) {
+            return Ok(self.clone());
+        }
+        let equal = self.changed(&[Change::set(copy.path(), original.value().clone())])?;
+
+        let ((index, original), (of_copy, copy)) = (part_of(original.path()), part_of(copy.path()));
+        let mut texts = equal.texts();
+        if index == of_copy
+            && let Some(text) = texts.get_mut(index)
+            && let Some(with_alias) = edit::with_alias(text, original, copy)
+        {
+            *text = with_alias;
+        }
+        equal.with_texts(&texts)
+    }
+
+    fn texts(&self) -> Vec<String> {
+        self.parts.iter().map(|FilePart { part, .. }| part.document.text.clone()).collect()
+    }
+
     /// The pieces of `wanted` that this configuration spells in another way. Both have the same
     /// value.
     pub(crate) fn spellings(&self, wanted: &Self) -> Vec<Spelling> {
@@ -170,8 +197,7 @@ impl Source {
 
     /// The configuration with those of the spellings that change no value.
     pub(crate) fn respelled(&self, spellings: Vec<Spelling>) -> Result<Self, InputError> {
-        let mut texts: Vec<String> =
-            self.parts.iter().map(|FilePart { part, .. }| part.document.text.clone()).collect();
+        let mut texts = self.texts();
         for Spelling { steps, text } in spellings {
             let (index, steps) = match &steps[..] {
                 [Step::Field(name), Step::Item(file), rest @ ..] if name == FILES => {

@@ -5,6 +5,8 @@
 //! calls the *internal listener*: a listener inside Envoy, without a port, that applies the routes
 //! to the request. The JSON that each function passes to [`part`] has the template's variables.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -14,24 +16,24 @@ use crate::endpoint::Endpoint;
 use crate::input::InputError;
 use crate::yaml::Yaml;
 
-/// The internal listener, without its name, and with an example of routes.
-pub(crate) fn execute_listener() -> Result<Value, InputError> {
-    part("execute-listener", &json!({}))
-}
-
-/// The internal listener for routes that come by RDS, without its name. It uses the control plane's
-/// route configuration with the name `routes`.
+/// The internal listener that shares the routes of a client's listener, without its name. It asks
+/// RDS for the route configuration with the name `routes`.
 ///
 /// Routes cannot see a client's certificate there. So the listener refuses clients that have one,
 /// unless `ignores_certificates` says that no guarded route reads it.
 pub(crate) fn shared_listener(
     routes: &str,
     ignores_certificates: bool,
+    refuses_dots: bool,
 ) -> Result<Value, InputError> {
     // `is_read` says that the values come from a running Envoy. The template then omits its comment
     // that asks the user to check them.
     let site = json!({ "is_read": true, "routes_ignore_certificates": ignores_certificates });
-    part("execute-listener", &json!({ "xds_routes": template::yaml_string(routes), "site": site }))
+    let routes = template::yaml_string(routes);
+    part(
+        "execute-listener",
+        &json!({ "xds_routes": routes, "site": site, "refuses_dots": refuses_dots }),
+    )
 }
 
 /// The internal listener of a sidecar, without its name. It calls the service at this `port` of its
@@ -41,9 +43,11 @@ pub(super) fn sidecar_listener(port: &str) -> Result<Value, InputError> {
 }
 
 /// The filter before Latchkey that saves a request's metadata and address in headers for the
-/// internal listener, and the filter after Latchkey that removes these headers.
-pub(crate) fn context_filters() -> Result<[Value; 2], InputError> {
-    Ok([part("context-save", &json!({}))?, part("context-remove", &json!({}))?])
+/// internal listener, and the filter after Latchkey that removes these headers. The first also saves
+/// the `key_headers`.
+pub(crate) fn context_filters(key_headers: &BTreeSet<&str>) -> Result<[Value; 2], InputError> {
+    let save = part("context-save", &json!({ "key_headers": key_headers }))?;
+    Ok([save, part("context-remove", &json!({}))?])
 }
 
 /// The cluster `name`, which leads to the internal listener of the same name.

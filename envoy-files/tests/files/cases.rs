@@ -735,6 +735,7 @@ fn every_lint_has_a_change() {
         .chain(crate::recorded::LINTS)
         .chain(crate::rerouting::LINTS)
         .chain(crate::into::LINTS)
+        .chain(crate::shared_routes::LINTS)
         .collect();
     let missing = Lint::ALL.iter().filter(|it| !apart.contains(it) && !made.contains(&it.id()));
     assert_eq!(missing.collect::<Vec<_>>(), [&Lint::ConfigurationDiffers; 0]);

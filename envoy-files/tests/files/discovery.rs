@@ -58,6 +58,13 @@ fn refusals(result: Result<Fitted, IntoError>) -> Findings {
     findings
 }
 
+/// A filter that calls directly, although its user has not asked for that.
+fn direct_by_default() -> Bootstrap {
+    let mut direct = fitted(&envoy(), &crate::into::direct_rules());
+    direct.rule(|rule| rule["execute"] = json!({ "direct": true }));
+    direct
+}
+
 fn rewriting() -> Bootstrap {
     let mut envoy = envoy();
     *envoy.route(0, "route.prefix_rewrite") = json!("/a/");
@@ -93,7 +100,7 @@ fn latchkeys_own_filters_under_rds_are_not_taken_for_a_login() {
 
 #[test]
 fn a_direct_filter_under_rds_gets_the_internal_listener_that_check_advises() {
-    let (direct, _) = with_rds(fitted(&envoy(), &with_rules(RULES)));
+    let (direct, _) = with_rds(direct_by_default());
     let mut new = fitted(&direct, &IntoRequest::default());
     assert_eq!(rules(&mut new)["rules"][0]["execute"], json!({ "cluster": "latchkey_execute" }));
 }
@@ -116,7 +123,7 @@ fn ask_for_certificates(envoy: &mut Bootstrap) {
 fn rules_are_attached_if_a_later_route_may_read_a_certificate() {
     let (plain, _) = with_rds(envoy());
     let shared = fitted(&plain, &with_rules(RULES));
-    let (direct, _) = with_rds(fitted(&envoy(), &with_rules(RULES)));
+    let (direct, _) = with_rds(direct_by_default());
 
     for (mut old, has_latchkey) in [(plain, false), (shared, true), (direct, true)] {
         ask_for_certificates(&mut old);
@@ -163,34 +170,6 @@ fn under_lds_the_copy_is_next_to_its_original_and_a_new_route_needs_no_restart()
 
     let more_paths = RULES.replace(r#""/v1/payments""#, r#""/v1/payments", "/v1/refunds""#);
     assert!(!run_with(&started, &lds, with_rules(&more_paths)).can_reload);
-}
-
-#[test]
-fn under_lds_each_copied_route_needs_a_clear_name_once_one_is_chosen_by_name() {
-    let with_names = |names: [&str; 2]| {
-        let mut old = envoy();
-        let route = |name: &str, conditions: Value| json!({ "name": name, "match": conditions, "route": { "cluster": "payments" } });
-        *old.manager(0, "route_config.virtual_hosts.0.routes") = json!([
-            route("canary", json!({ "prefix": "/", "runtime_fraction": {} })),
-            route(names[0], json!({ "path": "/v1/payments" })),
-            route(names[1], json!({ "prefix": "/" })),
-        ]);
-        let (bootstrap, lds) = with_lds(old);
-        into(&bootstrap, &IntoRequest { resources: vec![lds], ..with_rules(RULES) })
-    };
-    for (unclear, why) in [
-        (["pay", "pay"], "several routes are named `pay`"),
-        (["pay ", "other"], "the route's name `pay ` begins or ends with a space"),
-    ] {
-        let refusals = refusals(with_names(unclear));
-        assert!(ids(&refusals).contains(&"execution-differs"));
-        assert!(format!("{refusals:?}").contains(why), "{refusals:?}");
-    }
-
-    let first = with_names(["", "other"]).unwrap();
-    let again =
-        run_with(&document("envoy.json", &first.text), &first.resources[0], with_rules(RULES));
-    assert_eq!(again.resources[0].text, first.resources[0].text);
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn listeners_and_clusters_change_in_their_own_files() {
     let resources = vec![document("lds.yaml", &listeners), document("cds.yaml", &clusters)];
     let request = IntoRequest { resources, ..with_rules(RULES) };
     let new = into(&document("envoy.yaml", &bootstrap), &request).unwrap();
-    for part in ["validate_clusters", "plugin.wasm"] {
+    for part in ["latchkey_context_restore", "plugin.wasm"] {
         assert!(new.resources[0].text.contains(part) && !new.text.contains(part), "{part}");
     }
     assert!(new.resources[1].text.contains("idle_timeout"));

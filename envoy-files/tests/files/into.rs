@@ -37,6 +37,10 @@ pub(crate) fn with_rules(rules: &str) -> IntoRequest {
     IntoRequest { rules: Some(document("rules.json", rules)), ..IntoRequest::default() }
 }
 
+pub(crate) fn direct_rules() -> IntoRequest {
+    with_rules(&RULES.replace(r#""paths""#, r#""execute": { "direct": true }, "paths""#))
+}
+
 pub(crate) fn run(envoy: &Bootstrap, request: &IntoRequest) -> Result<Fitted, IntoError> {
     into(&document("envoy.json", &format!("{:#}", envoy.0)), request)
 }
@@ -93,18 +97,21 @@ fn filter_names(envoy: &mut Bootstrap) -> Vec<String> {
     envoy.filters(0).iter().map(|it| it["name"].as_str().unwrap().to_owned()).collect()
 }
 
-fn header(name: &str, value: &str, action: &str) -> Value {
-    json!({ "header": { "key": name, "value": value }, "append_action": action })
-}
-
-fn overwrite(name: &str, value: &str) -> Value {
-    header(name, value, "OVERWRITE_IF_EXISTS_OR_ADD")
-}
-
 #[test]
-fn a_route_that_changes_nothing_gets_a_direct_call() {
-    let mut new = fitted(&envoy(), &with_rules(RULES));
-    assert_eq!(rules(&mut new)["rules"][0]["execute"], json!({ "direct": true }));
+fn a_rule_can_ask_for_a_direct_call_if_its_route_changes_nothing() {
+    let mut rewriting = envoy();
+    *rewriting.route(0, "route.prefix_rewrite") = json!("/a/");
+    let reasons = run(&rewriting, &direct_rules()).unwrap().reasons.concat();
+    assert!(
+        reasons.contains("asks for a direct call, but uses the internal listener"),
+        "{reasons}"
+    );
+
+    let mut new = fitted(&fitted(&envoy(), &with_rules(RULES)), &direct_rules());
+    assert_eq!(
+        rules(&mut new)["rules"][0]["execute"],
+        json!({ "mode": "detached", "direct": true })
+    );
     assert_eq!(filter_names(&mut new), ["jwt", "latchkey", "router"]);
     assert_eq!(new.at("static_resources.listeners").as_array().unwrap().len(), 1);
 }
@@ -117,77 +124,30 @@ fn a_route_that_only_rejects_upgrades_needs_no_internal_listener() {
     let conditions = json!({ "prefix": "/", "headers": [{ "name": "upgrade", "present_match": true }, not_get] });
     let route = json!({ "match": conditions, "direct_response": { "status": 403 } });
     old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, route);
-    let mut new = fitted(&old, &with_rules(RULES));
-    assert_eq!(rules(&mut new)["rules"][0]["execute"], json!({ "direct": true }));
+    let mut new = fitted(&old, &direct_rules());
+    assert_eq!(rules(&mut new)["rules"][0]["execute"]["direct"], true);
 }
 
 #[test]
-fn the_internal_listener_follows_the_routes_and_goes_when_they_no_longer_need_it() {
-    let mut new = fitted(&envoy(), &with_rules(RULES));
-    *new.route(0, "route.prefix_rewrite") = json!("/a/");
-    let mut new = fitted(&new, &IntoRequest::default());
-    assert_eq!(new.route(1, "route"), &json!({ "cluster": "payments", "prefix_rewrite": "/a/" }));
-
-    assert!(!new.0.to_string().contains("not_internal"));
-
-    *new.route(0, "route.prefix_rewrite") = json!("/b/");
-    assert_eq!(new.ids(), ["inner-route-differs"]);
-    let mut new = fitted(&new, &IntoRequest::default());
-    assert_eq!(new.route(1, "route.prefix_rewrite"), "/b/");
-
-    *new.route(0, "route") = json!({ "cluster": "payments" });
-    let new = fitted(&new, &IntoRequest::default());
-    assert_eq!(new.0, fitted(&envoy(), &with_rules(RULES)).0);
-}
-
-#[test]
-fn an_execution_has_no_retries_and_at_least_the_time_of_its_route() {
+fn an_execution_has_at_least_the_time_of_its_route() {
     let mut old = envoy();
     *old.route(0, "route.timeout") = json!("90s");
     *old.route(0, "route.retry_policy") = json!({ "retry_on": "5xx", "per_try_timeout": "1s" });
     let mut new = fitted(&old, &with_rules(RULES));
-    assert_eq!(new.route(1, "route"), &json!({ "cluster": "payments" }));
     assert_eq!(rules(&mut new)["rules"][0]["execute"]["timeout_ms"], 90_000);
 }
 
 #[test]
-fn a_carried_value_replaces_the_clients_and_reaches_no_service() {
-    let claim = "%DYNAMIC_METADATA(envoy.filters.http.jwt_authn:jwt_payload:sub)%";
-    let mut old = envoy();
-    *old.route(0, "request_headers_to_add") = json!([overwrite("x-user", claim)]);
-    let mut new = fitted(&old, &with_rules(RULES));
-    assert_eq!(
-        filter_names(&mut new),
-        ["jwt", "latchkey_carry", "latchkey", "latchkey_carry_end", "router"]
-    );
-    let removal = json!({ "remove": "latchkey-carried-1" });
-    let mut mutations = |listener: usize, at: usize| {
-        new.filters(listener)[at]["typed_config"]["mutations"]["request_mutations"].clone()
-    };
-    assert_eq!(
-        mutations(0, 1),
-        json!([removal, { "append": overwrite("latchkey-carried-1", claim) }])
-    );
-    assert_eq!([mutations(0, 3), mutations(1, 1)], [json!([removal]), json!([removal])]);
-}
-
-#[test]
-fn the_internal_route_removes_what_the_clients_route_overwrites_and_adds_nothing_again() {
-    let mut old = envoy();
-    let added =
-        [overwrite("cache-control", "no-store"), header("x-a", "1", "APPEND_IF_EXISTS_OR_ADD")];
-    *old.route(0, "response_headers_to_add") = json!(added);
-    let mut new = fitted(&old, &with_rules(RULES));
-    assert_eq!(new.route(1, "response_headers_to_remove"), &json!(["cache-control"]));
-    assert_eq!(new.route(1, "response_headers_to_add"), &Value::Null);
-}
-
-#[test]
 fn latchkey_moves_behind_a_filter_that_is_added_later() {
-    let mut new = fitted(&envoy(), &with_rules(RULES));
-    new.filters(0).insert(2, filter("limit", "local_ratelimit.v3.LocalRateLimit"));
-    let mut new = fitted(&new, &IntoRequest::default());
-    assert_eq!(filter_names(&mut new), ["jwt", "limit", "latchkey", "router"]);
+    let new = fitted(&envoy(), &with_rules(RULES));
+    let wanted =
+        ["jwt", "limit", "latchkey_context_save", "latchkey", "latchkey_context_remove", "router"];
+    for index in 2..=4 {
+        let mut edited = Bootstrap(new.0.clone());
+        edited.filters(0).insert(index, filter("limit", "local_ratelimit.v3.LocalRateLimit"));
+        assert_eq!(edited.findings().exit_code(false), 1, "{index}");
+        assert_eq!(filter_names(&mut fitted(&edited, &IntoRequest::default())), wanted);
+    }
 }
 
 #[test]
@@ -243,49 +203,13 @@ fn a_listener_that_only_redirects_gets_no_filter() {
 }
 
 #[test]
-fn listeners_with_the_same_routes_share_an_internal_listener() {
-    let mut old = envoy();
-    *old.route(0, "route.prefix_rewrite") = json!("/a/");
-    for name in ["same", "other"] {
-        let mut copy = old.listener(0).clone();
-        copy["name"] = json!(name);
-        old.at("static_resources.listeners").as_array_mut().unwrap().push(copy);
-    }
-    *old.route(2, "route.prefix_rewrite") = json!("/b/");
-    let mut new = fitted(&old, &with_rules(RULES));
-    assert_eq!(new.filters(0).clone(), *new.filters(1));
-    assert_eq!(new.route(3, "route.prefix_rewrite"), "/a/");
-    assert_eq!(new.route(4, "route.prefix_rewrite"), "/b/");
-    assert_eq!(new.at("static_resources.listeners").as_array().unwrap().len(), 5);
-}
-
-#[test]
-fn a_path_with_dots_cannot_leave_the_route_that_authorised_it() {
-    let mut old = envoy();
-    let public = json!({ "match": { "prefix": "/public" }, "route": { "cluster": "web" } });
-    old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, public);
-    let mut new = fitted(&old, &with_rules(RULES));
-    assert_eq!(new.route(1, "direct_response.status"), 400);
-    let pattern = new.route(1, "match.safe_regex.regex").as_str().unwrap().to_owned();
-    let dots = regex_lite::Regex::new(&format!("^(?:{pattern})$")).unwrap();
-    for path in
-        ["/public/../v1/payments", "/public/..;a/v1/payments", "/public/%2E%2e%2Fv1/payments"]
-    {
-        assert!(dots.is_match(path), "{path}");
-    }
-    for path in ["/v1/payments/a..b", "/v1/payments/wait...", "/v1/payments/a../b"] {
-        assert!(!dots.is_match(path), "{path}");
-    }
-}
-
-#[test]
 fn envoy_chooses_the_route_again_after_a_script() {
     let mut old = envoy();
     old.filters(0).insert(1, filter("script", "lua.v3.Lua"));
     let conditions = json!({ "prefix": "/", "headers": [{ "name": "x-plan" }] });
     let gold = json!({ "match": conditions, "route": { "cluster": "payments" } });
     old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, gold);
-    let mut new = fitted(&old, &with_rules(RULES));
+    let mut new = fitted(&old, &direct_rules());
     assert_eq!(filter_names(&mut new), ["jwt", "script", "latchkey_route", "latchkey", "router"]);
     new.filters(0).remove(2);
     assert_eq!(new.ids(), ["execution-differs"]);
@@ -331,7 +255,6 @@ const REFUSALS: &[Refusal] = &[
     ("internal_redirect_policy", |it| *it.route(0, "route.internal_redirect_policy") = json!({})),
     ("a_future_field", |it| *it.route(0, "route.a_future_field") = json!(true)),
     ("filter_state", |it| *it.route(0, "route.hash_policy") = json!([{ "filter_state": { "key": "a" } }])),
-    ("set-cookie", |it| *it.route(0, "response_headers_to_add") = json!([header("set-cookie", "a=1", "ADD_IF_ABSENT")])),
     ("ORIGINAL_DST", |it| *it.at("static_resources.clusters.0.type") = json!("ORIGINAL_DST")),
     ("sticky", |it| it.filters(0).insert(1, filter("sticky", "stateful_session.v3.StatefulSession"))),
     ("the router has no type", |it| it.filters(0)[1]["typed_config"] = json!({})),
@@ -397,7 +320,7 @@ fn own_filters_for_websockets(envoy: &mut Bootstrap) {
 
 #[test]
 fn an_upgrade_with_its_own_filters_is_an_error_only_where_it_skips_latchkey() {
-    let mut new = fitted(&envoy(), &with_rules(RULES));
+    let mut new = fitted(&envoy(), &direct_rules());
     own_filters_for_websockets(&mut new);
     assert_eq!(new.ids(), ["upgrade-skips-filter"]);
     *new.manager(0, "upgrade_configs.0.enabled") = json!(false);
@@ -417,30 +340,15 @@ fn a_route_that_now_waits_longer_than_its_rule_is_reported() {
     let mut old = envoy();
     *old.route(0, "route.timeout") = json!("60s");
     let mut new = fitted(&old, &with_rules(RULES));
-    *new.route(0, "route.timeout") = json!("120s");
+    for listener in 0..2 {
+        *new.route(listener, "route.timeout") = json!("120s");
+    }
     assert_eq!(new.ids(), ["rule-timeout-below-route"]);
     assert_eq!(run(&new, &IntoRequest::default()).unwrap().unchanged_findings, 1);
 
     *old.route(0, "route.timeout") = json!("0s");
     let reasons = run(&old, &with_rules(RULES)).unwrap().reasons;
     assert!(reasons.iter().any(|it| it.contains("has no timeout")), "{reasons:?}");
-}
-
-#[test]
-fn a_replay_loses_the_header_of_a_canary_route_that_its_payment_did_not_take() {
-    let mut old = envoy();
-    let canary = json!({
-        "match": { "prefix": "/", "runtime_fraction": { "default_value": { "numerator": 50 } } },
-        "route": { "cluster": "payments" },
-        "response_headers_to_add": [overwrite("x-canary", "1")],
-    });
-    old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, canary);
-    let mut new = fitted(&old, &with_rules(RULES));
-    let mutations = new.filters(0)[1]["typed_config"]["mutations"]["response_mutations"].clone();
-    assert!(
-        mutations.as_array().unwrap().contains(&json!({ "remove": "x-canary" })),
-        "{mutations}"
-    );
 }
 
 pub(crate) fn with_flags(paths: &[&str]) -> IntoRequest {
@@ -520,15 +428,4 @@ fn a_route_with_a_pattern_counts_only_if_a_guarded_request_can_take_it() {
             assert!(!with_mirror(&same, path), "{same} with {path}");
         }
     }
-}
-
-#[test]
-fn a_cluster_from_cds_gets_an_internal_listener() {
-    let mut old = envoy();
-    old.at("static_resources.clusters").take();
-    *old.at("dynamic_resources.cds_config.path_config_source.path") = json!("cds.json");
-    let cluster = json!({ "@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster", "name": "payments" });
-    let resources = vec![document("cds.json", &format!("{:#}", json!({ "resources": [cluster] })))];
-    let new = run(&old, &IntoRequest { resources, ..with_rules(RULES) }).unwrap();
-    assert!(new.text.contains("internal_listener"));
 }

@@ -99,6 +99,8 @@ pub(super) struct RequestFacts {
     /// Whether the request has a payment header, as in the x402 protocol. Then a 402 response is
     /// the payment's result, and not a request to pay.
     pub(super) has_payment: bool,
+    /// Whether the request goes through an internal listener that has the client's own routes.
+    pub(super) has_shared_routes: bool,
     /// Whether Envoy's router sends the request. See [`Execution::execute`].
     is_attached: bool,
     /// Identifies the request in its stored response, so that a replay can be checked or adapted.
@@ -320,6 +322,7 @@ impl Execution {
             digests,
             delivery,
             has_payment,
+            has_shared_routes,
             client_key,
             upstream_key,
             keeps_encoding,
@@ -341,7 +344,14 @@ impl Execution {
             tries: 0,
             claim_may_have_landed: false,
             bytes,
-            request: RequestFacts { delivery, cross_origin, has_payment, is_attached, recipient },
+            request: RequestFacts {
+                delivery,
+                cross_origin,
+                has_payment,
+                has_shared_routes,
+                is_attached,
+                recipient,
+            },
             internal_redirect: InternalRedirect::No,
             response: ResponseFacts::default(),
             earlier_attempts: EarlierAttempts::default(),

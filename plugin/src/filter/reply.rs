@@ -4,7 +4,7 @@
 //! All functions act on the *active* stream: the HTTP request whose context the caller has chosen.
 
 use latchkey_core::request::cors::allow_error;
-use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
+use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN, stored};
 use latchkey_core::request::replay::doubled;
 
 use super::host::{Host, Map, split_response};
@@ -13,6 +13,20 @@ use crate::responses::HttpResponse;
 
 /// The name of the filter state that holds the CORS origin for error responses.
 const CORS_ORIGIN: &str = "latchkey_reader";
+
+/// The headers with which the filter has answered a stream.
+#[derive(Default)]
+pub(super) struct SentHeaders {
+    lines: Vec<(String, Vec<u8>)>,
+    /// See [`HttpResponse::has_route_headers`].
+    has_route_headers: bool,
+}
+
+impl SentHeaders {
+    pub(super) fn of(response: &HttpResponse) -> Self {
+        Self { lines: response.headers.clone(), has_route_headers: response.has_route_headers }
+    }
+}
 
 /// Answers the active stream. Other streams may get `response` next, so its CORS headers are
 /// restored afterwards.
@@ -74,13 +88,30 @@ pub(super) fn replace(host: &dyn Host, response: &mut HttpResponse) {
     host.answer(response);
 }
 
-/// Removes the duplicate headers that the route and later filters have added to a replay.
-/// `original` has the replay's original headers.
-pub(super) fn remove_duplicate_headers(host: &dyn Host, original: &[(String, Vec<u8>)]) {
+/// Removes the headers that the route and later filters have added to the filter's reply, as far
+/// as the `sent` reply had them already.
+pub(super) fn remove_duplicate_headers(host: &dyn Host, sent: &SentHeaders) {
     let (_, current) = split_response(host.map(Map::ResponseHeaders));
-    for name in doubled(original, &current) {
-        set_header_values(host, name, original);
+    for name in doubled(&sent.lines, &current) {
+        set_header_values(host, name, &sent.lines);
     }
+
+    if sent.has_route_headers {
+        // Each listener draws its own canary or weighted cluster, and only the service's counts.
+        let is_new = |name: &str| sent.lines.iter().all(|(other, _)| other != name);
+        for (name, _) in current.iter().filter(|(name, _)| is_new(name) && is_of_route(name)) {
+            host.remove_header(Map::ResponseHeaders, name);
+        }
+    }
+}
+
+/// Whether only a route can have added the header `name` to a reply, and a stored response would
+/// have it too. Envoy itself describes the reply's body, and CORS depends on who asks.
+fn is_of_route(name: &str) -> bool {
+    let stores_cookies = false;
+    let is_per_reply =
+        ["content-type", "grpc-", "access-control-"].iter().any(|start| name.starts_with(start));
+    stored(name, stores_cookies) && !is_per_reply
 }
 
 /// Replaces the active stream's response header `name` with all its values in `headers`.

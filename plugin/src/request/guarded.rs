@@ -3,7 +3,7 @@
 //! A request is *guarded* if it may go upstream only after the server has granted the claim of its
 //! idempotency key.
 
-use latchkey_core::config::{KeyRule, Rule, UnkeyedRetries, UpstreamKey};
+use latchkey_core::config::{Execute, ExecuteTo, KeyRule, Rule, UnkeyedRetries, UpstreamKey};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key::identity::Identity;
@@ -15,6 +15,10 @@ use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
 use super::{Digests, header_bytes};
+
+/// How the headers begin in which the filter `latchkey_context_save` prepares each request for an
+/// internal listener that shares the client's routes.
+pub(super) const CONTEXT: &str = "latchkey-context";
 
 /// A guarded request whose body has arrived.
 #[derive(Debug)]
@@ -31,6 +35,8 @@ pub struct Guarded {
     pub delivery: Delivery,
     /// Whether the request has a payment header, as in x402.
     pub has_payment: bool,
+    /// Whether the request goes through an internal listener that has the client's own routes.
+    pub has_shared_routes: bool,
     /// The request headers that carry the client's idempotency key.
     pub client_key: Vec<(String, String)>,
     /// Which key the upstream gets with this request.
@@ -126,6 +132,10 @@ pub(super) fn prepare_send(
         Send::Attached { remove: headers.into_iter().map(|(name, _)| name).collect() }
     } else {
         headers.retain(|header| is_pseudo(&header.0) || passes(header, forwarded));
+        if matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. }) {
+            // These are for the internal listener of another rule.
+            headers.retain(|(name, _)| !name.starts_with(CONTEXT));
+        }
         Send::Detached { headers, body }
     }
 }

@@ -9,7 +9,7 @@
 
 use std::borrow::Cow;
 
-use latchkey_core::config::{Config, Rule, overrides_method};
+use latchkey_core::config::{Config, Execute, ExecuteTo, Rule, overrides_method};
 use latchkey_core::fingerprint::{Parts, Secret};
 use latchkey_core::http::classify::challenge::is_payment;
 use latchkey_core::http::problem::Problem;
@@ -21,7 +21,7 @@ use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
 use super::errors::rule_unknown;
-use super::guarded::prepare_send;
+use super::guarded::{CONTEXT, prepare_send};
 use super::lookup::Lookup;
 use super::{Digests, Guarded, masks};
 
@@ -136,6 +136,7 @@ impl Plan {
         };
 
         let has_payment = self.has_payment();
+        let has_shared_routes = self.has_shared_routes(rule);
         let cross_origin = self.headers.iter().any(|(name, _)| name == "origin");
         let client_key = self.key_headers(rule);
         let upstream_key = rule.key.upstream_for(&body);
@@ -148,6 +149,7 @@ impl Plan {
             digests,
             delivery,
             has_payment,
+            has_shared_routes,
             client_key,
             upstream_key,
             keeps_encoding,
@@ -182,10 +184,10 @@ impl Plan {
         self.headers.iter().any(|(name, _)| is_payment(name))
     }
 
-    /// Whether the internal listener has the same routes as the client's listener. The filter
-    /// `latchkey_context_save` then prepares each request for it.
-    pub(crate) fn has_shared_routes(&self) -> bool {
-        !self.header("latchkey-context").is_empty()
+    /// Whether the request goes through an internal listener that has the client's own routes.
+    pub(crate) fn has_shared_routes(&self, rule: &Rule) -> bool {
+        matches!(rule.execute, Execute::Detached { to: ExecuteTo::Cluster(_), .. })
+            && !self.header(CONTEXT).is_empty()
     }
 
     /// The first value of the header `wanted`. Empty if the header is missing.

@@ -131,6 +131,7 @@ impl HttpResponse {
             is_problem: false,
             problem: None,
             made_for: None,
+            has_route_headers: false,
             has_key_succeeded: self.has_key_succeeded,
         }
     }

@@ -52,6 +52,8 @@ pub struct HttpResponse {
     /// Identifies the request for which the service made this response, for
     /// [`HttpResponse::for_recipient`].
     pub made_for: Option<Vec<u8>>,
+    /// See [`Response::has_route_headers`].
+    pub has_route_headers: bool,
     /// Whether the key is known to have succeeded. A rule can declare that for a status such
     /// as 409.
     pub has_key_succeeded: bool,
@@ -112,6 +114,7 @@ impl HttpResponse {
             // gRPC-Web, Connect or HTML.
             problem: if is_event { None } else { Some(Box::new(problem)) },
             made_for: None,
+            has_route_headers: false,
             has_key_succeeded: false,
         }
     }
@@ -136,6 +139,7 @@ impl HttpResponse {
             is_problem: false,
             problem: None,
             made_for: None,
+            has_route_headers: false,
             has_key_succeeded: false,
         }
     }
@@ -145,7 +149,7 @@ impl HttpResponse {
     pub fn replay(mut response: Response, rule: &ResponseRule) -> Self {
         // A stored response may carry a note of the request that it answered, which no client sees.
         let made_for = take_note(&mut response);
-        let Response { status, mut headers, body, .. } = response;
+        let Response { status, mut headers, body, has_route_headers, .. } = response;
         headers.push((ours::REPLAYED.to_owned(), b"true".to_vec()));
 
         let replay = Self {
@@ -158,6 +162,7 @@ impl HttpResponse {
             is_problem: false,
             problem: None,
             made_for,
+            has_route_headers,
             has_key_succeeded: false,
         };
         // Some client libraries retry this status, but each retry would only get this replay again.

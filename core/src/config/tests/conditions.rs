@@ -457,8 +457,7 @@ fn an_operators_200_response_is_classified_by_the_rule_and_refused_if_it_means_d
     ] {
         let header = word.map(|word| ("idempotency-outcome".to_owned(), word.into()));
         let body = json!({ "is": result }).to_string().into_bytes();
-        let response =
-            Response { status: 200, headers: Vec::from_iter(header), body, made_for: None };
+        let response = Response::new(200, Vec::from_iter(header), body);
         assert_eq!(
             subject.kind_of_supplied(&Outcome::Response(response)),
             expected,

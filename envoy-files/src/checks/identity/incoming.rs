@@ -13,9 +13,7 @@ use super::tokens::jwt_overwrites;
 use super::{CERTIFICATE_HEADER, jwt_proves, opaque};
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
-use crate::read::{
-    ANY_METHOD, Filter, HEADER_REMOVAL, Manager, Matcher, Overlap, RULE, Route, overlap,
-};
+use crate::read::{ANY_METHOD, Dots, Filter, HEADER_REMOVAL, Manager, Route};
 
 /// The manager's field that changes requests before any route or filter sees them.
 pub(crate) const EARLY: &str = "early_header_mutation_extensions";
@@ -83,35 +81,19 @@ pub(crate) fn removed_by_us<'a>(extension: &Node<'a>) -> Option<&'a str> {
 /// request can take. Routes that are not in the file may turn any filter off.
 fn is_always_overwritten(case: &Case<'_>, rule: &Rule, header: &str) -> bool {
     let manager = case.guard.manager;
-    let Some(all_routes) = case.gateway.all_routes(manager) else { return false };
     let has_unlisted_routes = |config: Node<'_>| {
         let hosts = config.items("virtual_hosts");
         config.get("vhds").is_some() || hosts.iter().any(|host| host.get("matcher").is_some())
     };
-    if case.gateway.route_config(manager).is_some_and(has_unlisted_routes) {
+    if case.gateway.route_config(manager).is_none_or(has_unlisted_routes) {
         return false;
     }
-    let usual_routes = case.routes(rule);
 
-    // With `..`, a request can take any route with a prefix. If Envoy resolves `..` before it
-    // chooses a route, only those remain that match the rule's paths themselves.
-    let resolves_dots = manager.node.is_true("normalize_path");
-    let takes_other_spellings = |route: &&Route<'_>| {
-        let has_host = rule.matches.hosts.is_empty()
-            || usual_routes.iter().any(|usual| usual.host.path() == route.host.path());
-        let is_exact =
-            route.node.at("match.path").or(route.node.at("match.connect_matcher")).is_some();
-        let takes_dots = !resolves_dots && !is_exact && !rule.matches.paths.is_empty();
-
-        has_host
-            && route.node.text(RULE).is_none()
-            && route.runs(case.guard.filter())
-            && (takes_dots || is_fallback(route, rule))
-    };
-
-    let mut routes = usual_routes.iter().chain(all_routes.iter().filter(takes_other_spellings));
+    let dots = if manager.node.is_true("normalize_path") { Dots::Stop } else { Dots::Pass };
+    let mut routes =
+        case.routes(rule).into_iter().chain(case.routes_of_other_spellings(rule, dots));
     routes.all(|route| {
-        case.guard.before().iter().any(|filter| overwrites(filter, route, rule, header))
+        case.guard.before().iter().any(|filter| overwrites(filter, &route, rule, header))
     })
 }
 
@@ -142,17 +124,6 @@ fn with_any_method(rule: &Rule) -> Rule {
     let mut any_method = rule.clone();
     any_method.matches.methods.extend(ANY_METHOD.map(str::to_owned));
     any_method
-}
-
-/// Whether the route takes the rule's requests that earlier routes miss, even without a `..`.
-fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
-    let mut any_method = with_any_method(rule);
-    let method = Matcher::of(&route.node).and_then(|matcher| matcher.only_method());
-    any_method.matches.methods.extend(method.map(str::to_owned));
-    rule.matches
-        .paths
-        .iter()
-        .any(|path| overlap(&route.node, &any_method, Some(path)) != Overlap::None)
 }
 
 /// Whether one of `filters` writes the header, so that honest clients do not send it.

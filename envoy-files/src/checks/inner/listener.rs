@@ -9,15 +9,13 @@ use latchkey_core::config::{Execute, Rule};
 use latchkey_core::http::classify::OUTCOME_HEADER;
 use latchkey_core::request::headers::NO_PER_TRY_TIMEOUT;
 
-use super::RESTORE;
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::execution::{
-    Command, HEDGE, Side, commands, commands_within, first_listener_conditions, has_retry_policy,
-    hashes_by_address, header_changes, levels,
+    Command, Side, commands, commands_within, first_listener_conditions, formats, hashes_by_address,
 };
 use crate::lint::RESTART;
 use crate::node::Node;
-use crate::read::{Filter, Manager, Route, http_options};
+use crate::read::{Filter, Manager, RESTORE, Route, http_options};
 use crate::rules::execute_cluster;
 
 /// Fields of filters, and functions of scripts, that look at the client's connection.
@@ -31,11 +29,13 @@ const CONNECTION: [&str; 7] = [
     "requestedServerName",
 ];
 
-const BEFORE: &str = "a `header_mutation` filter before Latchkey that removes a header and then \
-                      sets it to this value, and a route that uses the header. `latchkey \
-                      envoy-config --into` generates both";
+/// This request header makes the router go on waiting after a per-try timeout.
+const HEDGE: &str = "x-envoy-hedge-on-per-try-timeout";
 
-/// [`BEFORE`] for routes that come by RDS, which `--into` does not change.
+const BEFORE: &str = "a `header_mutation` filter before Latchkey that removes a header and then \
+                      sets it to this value, and a route that uses the header";
+
+/// [`BEFORE`] for routes that both listeners share.
 const FOR_SHARED_ROUTES: &str = "a `header_mutation` filter before Latchkey that removes a header \
     and then sets it to this value, and a route that uses only that header. Or `\"execute\": { \
     \"mode\": \"attached\" }` in the rule";
@@ -50,8 +50,15 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 
         let Some((_, timeout_ms)) = execute_cluster(rule) else { continue };
         for inner in executing(case, rule) {
+            // `/V1/Payments` is guarded too, and may take a route that sets a trusted header.
+            if inner.restores_context() {
+                for route in case.routes_of_other_spellings(rule, case.dots_in(inner)) {
+                    check_formats(case, inner, &route, &[Side::Request], found);
+                    check_conditions(case, inner, &route, found);
+                }
+            }
             for route in case.routes_in(inner, rule) {
-                check_formats(case, inner, &route, found);
+                check_formats(case, inner, &route, &Side::BOTH, found);
                 check_conditions(case, inner, &route, found);
                 check_load_balancing(case, inner, &route, found);
                 check_per_try_timeouts(case, inner, &route, timeout_ms.into(), found);
@@ -87,34 +94,19 @@ fn report_unknown(
     found: &mut Findings,
 ) {
     let what = format!("the listener `{}` does not know {needed}", inner.listener_name());
-    let instead = if inner.node.get("rds").is_some() { FOR_SHARED_ROUTES } else { BEFORE };
+    let instead = if inner.restores_context() { FOR_SHARED_ROUTES } else { BEFORE };
     found.add(Lint::InnerNeedsFirstListener, case.place_in(inner, node.path()), what, instead);
 }
 
 /// Checks the format strings in a route's header changes and rewrites.
-fn check_formats(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, found: &mut Findings) {
-    // If both listeners share this route, the first one adds the right values to the response, so
-    // only the request's headers matter here.
-    let client_routes = case.gateway.all_routes(case.guard.manager).unwrap_or_default();
-    let is_shared = client_routes.iter().any(|other| other.node.path() == route.node.path());
-
-    let mut formats: Vec<(Node<'_>, &str)> = Vec::new();
-    for level in levels(route) {
-        let mut changes = header_changes(&level, Side::Request);
-        if !is_shared {
-            changes.extend(header_changes(&level, Side::Response));
-        }
-        formats.extend(changes.into_iter().map(|change| (change.node, change.value)));
-    }
-    for field in ["route.path_rewrite", "route.host_rewrite"] {
-        if let Some(node) = route.node.at(field)
-            && let Some(format) = route.node.text(field)
-        {
-            formats.push((node, format));
-        }
-    }
-
-    for (node, format) in formats {
+fn check_formats(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    route: &Route<'_>,
+    sides: &[Side],
+    found: &mut Findings,
+) {
+    for (node, format) in formats(route, sides) {
         if let Some(command) =
             commands(format).iter().find(|command| is_missing(case, inner, command))
         {
@@ -133,7 +125,7 @@ fn check_conditions(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, fou
     for condition in first_listener_conditions(&route.node) {
         let sources = condition.list();
         let is_restored =
-            has_restore(inner) && condition.path().to_ascii_lowercase().ends_with("metadata");
+            inner.restores_context() && condition.path().to_ascii_lowercase().ends_with("metadata");
         if !is_restored && (sources.is_empty() || !sources.iter().all(is_set)) {
             report_unknown(case, inner, &condition, "what this route matches", found);
         }
@@ -159,7 +151,7 @@ fn check_load_balancing(
 
     let mut before = case.guard.before().iter();
     let chooses_subset = before.any(|filter| filter.node.value().to_string().contains("envoy.lb"));
-    if chooses_subset && !has_restore(inner) && !sets(inner, "envoy.lb") {
+    if chooses_subset && !inner.restores_context() && !sets(inner, "envoy.lb") {
         let needed = "the metadata `envoy.lb`, which chooses a subset";
         let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
         for subsets in clusters.filter_map(|cluster| cluster.get("lb_subset_config")) {
@@ -175,26 +167,25 @@ fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bo
     // `ns:key` and in `["ns", "key"]`.
     let argument = command.argument.strip_prefix("DYNAMIC:").unwrap_or(command.argument);
     let name = argument.trim_start_matches(['[', '"']).split([':', '"']).next().unwrap_or_default();
-    let has_metadata = || has_restore(inner) || sets(inner, name);
+    let has_metadata = || inner.restores_context() || sets(inner, name);
     let reads = |words: &[&str]| words.iter().any(|word| argument.contains(word));
 
     match command.name {
         "DYNAMIC_METADATA" => !has_metadata(),
-        "METADATA" => command.argument.starts_with("DYNAMIC:") && !has_metadata(),
+        "METADATA" if command.argument.starts_with("DYNAMIC:") => !has_metadata(),
         "FILTER_STATE" | "PER_REQUEST_STATE" => !sets(inner, name),
         "DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT" => !knows_address(case, inner),
         "CEL" | "TYPED_CEL" => {
-            reads(&["connection.", "source.", "destination.", "filter_state"])
-                || reads(&["metadata.filter_metadata"]) && !reads(&["xds."]) && !has_restore(inner)
+            command.reads_connection()
+                || reads(&["metadata.filter_metadata"])
+                    && !reads(&["xds."])
+                    && !inner.restores_context()
         }
+        _ if inner.restores_context() => command.reads_connection(),
+        // The user has written this listener, and may mean its own value of any other command.
         "REQUESTED_SERVER_NAME" | "CONNECTION_ID" => true,
         other => other.starts_with("DOWNSTREAM_") || other.starts_with("TLS_"),
     }
-}
-
-/// Whether `inner` has our filter that gives it the first listener's metadata and client address.
-fn has_restore(inner: &Manager<'_>) -> bool {
-    inner.filters.iter().any(|filter| filter.name() == RESTORE)
 }
 
 /// Whether a filter of the listener may set this namespace of metadata, or this key of filter
@@ -213,7 +204,9 @@ fn knows_address(case: &Case<'_>, inner: &Manager<'_>) -> bool {
         && !outer.is_true("skip_xff_append")
         && outer.number("xff_num_trusted_hops") == inner.node.number("xff_num_trusted_hops")
         && !inner.node.is_true("use_remote_address");
-    is_last || has_restore(inner) || inner.node.get("original_ip_detection_extensions").is_some()
+    is_last
+        || inner.restores_context()
+        || inner.node.get("original_ip_detection_extensions").is_some()
 }
 
 /// Reports timeouts in retry policies that end a call before the rule's own `timeout_ms`.
@@ -258,11 +251,15 @@ fn check_per_try_timeouts(
     }
 }
 
-/// Finds a cluster that has got a retry policy after `--into` gave its route the header [`HEDGE`].
-///
-/// With that header, a per-try timeout counts for outlier detection, but does not end the call.
-/// Together with a cluster's retry policy, it makes Envoy try to hedge.
+/// Finds a cluster with a retry policy behind a route that sets [`HEDGE`]. If that policy excludes a
+/// request, Envoy hedges it in spite of `x-envoy-max-retries: 0`.
 fn check_hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
+    let has_retry_policy = |cluster: &&Node<'_>| {
+        let options = cluster.get("typed_extension_protocol_options");
+        let text = options.map(|options| options.value().to_string()).unwrap_or_default();
+        text.contains("retry_policy") || text.contains("retryPolicy")
+    };
+
     for route in case.gateway.all_routes(inner).unwrap_or_default() {
         let settings = route.per_filter("latchkey_execute");
         if !settings.is_some_and(|settings| settings.value().to_string().contains(HEDGE)) {
@@ -270,7 +267,7 @@ fn check_hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findi
         }
 
         let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
-        for cluster in clusters.filter(|cluster| has_retry_policy(cluster)) {
+        for cluster in clusters.filter(has_retry_policy) {
             let what = "with this cluster's `retry_policy`, Envoy can try to hedge, which ends a \
                         slow request's call";
             let instead = format!("run `latchkey envoy-config --into` again. Then {RESTART}");

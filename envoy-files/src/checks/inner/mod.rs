@@ -7,10 +7,6 @@ mod routes;
 
 use super::{Case, Findings};
 
-/// The filter with which our manifests give the internal listener the metadata and the client's
-/// address.
-const RESTORE: &str = "latchkey_context_restore";
-
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     routes::check(case, found);
     listener::check(case, found);

@@ -10,7 +10,6 @@ use latchkey_core::config::{Host, PathMatch, Rule};
 use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
 use serde_json::{Value, json};
 
-use super::RESTORE;
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::execution::{Edit, HeaderChange, Role, Side, header_changes, levels, messages};
 use crate::node::Node;
@@ -33,25 +32,45 @@ struct Effect<'a> {
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in case.config.rules.iter().filter(|rule| execute_cluster(rule).is_some()) {
-        // `crate::into` checks the copies that `--into` has generated.
-        let is_generated_copy =
-            |inner: &Manager<'_>| is_generated(&inner.listener) && inner.node.get("rds").is_none();
-        for inner in executing(case, rule).into_iter().filter(|inner| !is_generated_copy(inner)) {
+        // `crate::into` compares the whole table of a listener that it has generated.
+        let repeats_table = |inner: &Manager<'_>| {
+            is_generated(&inner.listener)
+                && inner.restores_context()
+                && inner.node.get("rds").is_none()
+        };
+        for inner in executing(case, rule).into_iter().filter(|inner| !repeats_table(inner)) {
             check_listener(case, inner, rule, found);
         }
     }
 }
 
 fn check_listener<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut Findings) {
-    let is_of_manifests = inner.filters.iter().any(|filter| filter.name() == RESTORE);
+    let is_of_manifests = inner.restores_context();
     if is_of_manifests && case.gateway.is_dump && !is_generated(&inner.listener) {
         check_unused_routes(case, inner, found);
     }
     if case.gateway.route_config(inner).is_none() {
         return;
     }
+    if is_generated(&inner.listener) && !inner.restores_context() {
+        let what = format!("the listener `{}` has a copy of your routes", inner.listener_name());
+        let instead = "run `latchkey envoy-config --into` with this file again";
+        found.add(Lint::RoutesCopied, case.place_in(inner, inner.listener.path()), what, instead);
+    }
 
-    for route in case.routes(rule).iter().filter(|route| route.forwards()) {
+    for route in &case.routes(rule) {
+        if !route.forwards() {
+            let is_skipped = copy_of(case, inner, rule, route).is_some_and(|copy| copy.forwards());
+            if is_skipped && !is_of_manifests {
+                let listener = inner.listener_name();
+                let what =
+                    format!("this route answers by itself, but `{listener}` sends its requests on");
+                let instead = format!("a copy of this route there. {GENERATE}");
+                found.add(Lint::InnerRouteDiffers, case.place(route.node.path()), what, instead);
+            }
+            continue;
+        }
+
         if let Some(copy) = copy_of(case, inner, rule, route)
             && (!is_of_manifests || serves_borrowed(case, inner, rule, route, &copy))
         {
@@ -211,7 +230,11 @@ fn compare_requests(
     };
 
     for effect in wanted.iter().filter(|effect| !has(&actual, effect)) {
-        if effect.is_header && is_mutated(case, inner, &effect.name) {
+        // A filter can hand the copy a value that only the client's listener knows.
+        let is_handed_over = actual.iter().any(|other| {
+            other.name == effect.name && other.value.to_string().contains("%FILTER_STATE(")
+        });
+        if is_handed_over || (effect.is_header && is_mutated(case, inner, &effect.name)) {
             continue;
         }
         let what = format!(
@@ -300,7 +323,7 @@ fn compare_responses(
 ) {
     let listener = inner.listener_name();
     // For shared routes, the filter removes what the client's route adds again.
-    let removes_repeats = inner.filters.iter().any(|filter| filter.name() == RESTORE);
+    let removes_repeats = inner.restores_context();
     let of_copy = response_changes(copy);
     for change in response_changes(route) {
         let name = &change.name;

@@ -38,6 +38,15 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             for route in case.routes_in(manager, rule).iter().filter(|route| route.forwards()) {
                 check_route(case, &rule.execute, manager, route, found);
             }
+
+            // `/V1/Payments` is guarded too, and may take a route that turns retries on again.
+            if manager.restores_context() {
+                let mut others = case.routes_of_other_spellings(rule, case.dots_in(manager));
+                others.retain(|route| !router_gets(SENT_ONCE, &rule.execute, manager, route));
+                for route in others.iter().filter(|route| route.forwards()) {
+                    check_route(case, &rule.execute, manager, route, found);
+                }
+            }
         }
 
         // A direct execution calls the route's cluster, which can have its own policies.

@@ -1,7 +1,7 @@
 //! What `latchkey check` says about a file that `--into` would refuse, or would have to update.
 //!
 //! `envoy-config --into` adds Latchkey to an Envoy file, and generates an *internal listener* with
-//! copies of the user's routes, through which the filter calls upstreams. The functions here plan
+//! the user's routes, through which the filter calls upstreams. The functions here plan
 //! such a run in memory, and write nothing. A `Guard` is a Latchkey filter in the file, and a
 //! *gain* is an improvement that another run would bring.
 
@@ -11,17 +11,16 @@ use latchkey_core::config::{Config, Execute, RuleMode};
 
 use self::outdated::outdated;
 use super::fit::fit;
-use super::inner::{Listener, Loading, Monitoring, ejection};
 use super::obstacles::Obstacle;
 use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::request::{IntoError, IntoRequest};
-use super::{filters, listeners, manager, obstacles};
+use super::{filters, inner, listeners, manager, obstacles};
 use crate::execution::first_listener_conditions;
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
-use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, RULE, Route};
+use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, Inner, RULE, Route};
 use crate::rules::{execute_cluster, is_direct};
 use crate::source::Source;
 
@@ -52,7 +51,6 @@ pub(crate) fn check<'a>(
         }
     }
 
-    let has_rules_file = rules.is_some();
     for guard in &guards {
         let embedded =
             guard.embedded().map(|(_, text)| Document { name: source.file().name.clone(), text });
@@ -60,14 +58,7 @@ pub(crate) fn check<'a>(
         let Ok(config) = rules.config() else { continue };
         let is_after_switch = config.rules.iter().all(|rule| rule.mode == RuleMode::Observe);
         let mut plan = Plan::default();
-        let target = Target {
-            gateway,
-            manager: guard.manager,
-            guard: Some(guard),
-            rules,
-            config,
-            has_rules_file,
-        };
+        let target = Target { gateway, manager: guard.manager, guard: Some(guard), rules, config };
         check_existing(&target, &mut plan);
         add_refusals(&plan.refusals, is_after_switch, found);
     }
@@ -123,22 +114,6 @@ fn apply_command(source: &Source, rules: &Document) -> String {
     format!("latchkey envoy-config --into {} --config {} --write", source.file().name, rules.name)
 }
 
-/// Adds a note if outlier detection ignores a timeout that the user has chosen for a rule.
-///
-/// In Envoy's file, a rule's timeout that equals its route's looks as if `--into` had copied it.
-/// Only the user's own `rules` show that it was chosen, so [`note_gains`] misses it.
-pub(crate) fn note_chosen_timeouts(source: &Source, rules: &Document, found: &mut Findings) {
-    let source = source.clone();
-    let gateway = Gateway::new(&source.file().name, &source.yaml);
-    let request = IntoRequest { rules: Some(rules.clone()), ..IntoRequest::default() };
-    let Ok(plan) = listeners::plan(&gateway, &source, &request, None) else { return };
-
-    if plan.gains.contains(ejection::GAIN) {
-        let what = format!("this file would gain {}", ejection::GAIN);
-        found.add(Lint::FileOutdated, gateway.place("", None), what, apply_command(&source, rules));
-    }
-}
-
 /// Notes what another run of `--into` would improve.
 fn note_gains(source: &Source, found: &mut Findings) {
     let gateway = Gateway::new(&source.file().name, &source.yaml);
@@ -174,51 +149,31 @@ fn check_existing(target: &Target<'_>, plan: &mut Plan) {
     }
 
     let mut name = None;
-    let mut reaches = Vec::new();
     for rule in target.config.rules.iter().filter(|rule| rule.execute != Execute::Attached) {
         let reach = Reach::of(target, rule);
         refuse_in_files(obstacles::of_reach(target, &reach), target, plan);
-        if let Some((cluster, _)) = execute_cluster(rule) {
-            name = Some(cluster);
-            reaches.push(reach);
+
+        let Some((cluster, _)) = execute_cluster(rule) else { continue };
+        name.get_or_insert(cluster);
+        if let Inner::Managers(inner) = target.gateway.inner(cluster)
+            && inner.iter().any(|inner| inner.restores_context())
+        {
+            refuse_in_files(obstacles::of_chance(&reach), target, plan);
         }
     }
 
     if let Some(name) = name {
-        let reaches: Vec<_> = reaches.iter().collect();
-        check_internal_listener(target, name, &reaches, plan);
+        check_internal_listener(target, name, plan);
     }
 }
 
-/// Adds to `plan` the obstacles for the internal listener `name`, and a refusal if the file's
-/// listener no longer follows the routes in `reaches`.
-fn check_internal_listener(
-    target: &Target<'_>,
-    name: &str,
-    reaches: &[&Reach<'_>],
-    plan: &mut Plan,
-) {
-    let build = |level, loading| Listener::build(target, name, reaches, level, loading);
-    let Ok(mut wanted) = build(Monitoring::ByRoutes, Loading::AtStart) else { return };
-    refuse_in_files(std::mem::take(&mut wanted.obstacles), target, plan);
-    let Some(path) = outdated(target, &wanted) else { return };
+/// Adds a refusal to `plan` if the internal listener `name` no longer has the target's routes.
+fn check_internal_listener(target: &Target<'_>, name: &str, plan: &mut Plan) {
+    refuse_in_files(Vec::from_iter(inner::unseen_routes(target)), target, plan);
+    let Some(path) = outdated(target, name) else { return };
 
-    // The form for LDS follows the routes too. So does a listener that only lacks the monitoring,
-    // which `note_gains` reports.
-    for (level, loading) in
-        [(Monitoring::ByRoutes, Loading::ByLds), (Monitoring::Off, Loading::AtStart)]
-    {
-        let Ok(other_form) = build(level, loading) else { return };
-        if outdated(target, &other_form).is_none() {
-            return;
-        }
-    }
-
-    let what = format!(
-        "the listener `{}` no longer follows the routes of {}",
-        wanted.name,
-        target.listener()
-    );
+    let what =
+        format!("the listener `{name}` no longer follows the routes of {}", target.listener());
     let instead = if target.gateway.is_dump { RUN_AND_LOAD } else { RUN_AGAIN };
     plan.refuse(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, instead);
 }

@@ -2,8 +2,10 @@
 //! `latchkey check` on the result.
 
 mod reloading;
+mod sharing;
 
 use self::reloading::can_reload;
+use self::sharing::{note_second_table, share_routes};
 use super::listeners;
 use super::request::{Fitted, IntoError, IntoRequest};
 use super::rules::inherited::note_inherited;
@@ -98,7 +100,8 @@ fn fit_with(
         Some(_) | None => return Err(IntoError::Refused(plan.refusals)),
     };
 
-    let new = removal::with_record(old, source.changed(&plan.changes)?)?;
+    let names: Vec<String> = plan.inner.iter().map(|listener| listener.name.clone()).collect();
+    let new = removal::with_record(old, share_routes(source.changed(&plan.changes)?, &names)?)?;
     let mut findings = check_result(source, &new)?;
     let dropped = take_dropped(&mut findings, request);
 
@@ -116,6 +119,7 @@ fn fit_with(
     }
 
     let mut reasons = plan.reasons;
+    reasons.extend(note_second_table(&new, &names));
     if !plan.adjusted.is_empty() {
         reasons.push(format!("Also set: `{}`.", Vec::from_iter(plan.adjusted).join("`, `")));
     }

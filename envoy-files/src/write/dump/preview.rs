@@ -126,7 +126,7 @@ fn add_filters(
 ) -> Result<(), InputError> {
     let mut ours = vec![filter(rules, scope.enabled.is_some())];
     if carries_context {
-        let [save, remove] = parts::context_filters()?;
+        let [save, remove] = parts::context_filters(&Default::default())?;
         ours.insert(0, save);
         ours.push(remove);
     }
@@ -188,7 +188,8 @@ fn add_listener(
             parts::sidecar_listener(&port.name)?
         }
         Some(_) | None => {
-            parts::shared_listener(&site.xds_routes, site.routes_ignore_certificates)?
+            let refuses_dots = false;
+            parts::shared_listener(&site.xds_routes, site.routes_ignore_certificates, refuses_dots)?
         }
     };
     listener["name"] = EXECUTE_CLUSTER.into();

@@ -46,6 +46,8 @@ pub(super) struct Arrival {
     may_answer_early: bool,
     /// Whether Envoy's router has got the response, which is then paused in Envoy.
     is_attached: bool,
+    /// Whether the response has passed the client's own route, in an internal listener.
+    has_route_headers: bool,
     /// When the response arrived, by the estimate of the store's clock.
     at: Option<StoreTime>,
 }
@@ -130,7 +132,8 @@ impl Engine {
 
         let at = self.clock.at(now_us).map(StoreTime);
         let is_attached = *execution.execute(rule) == Execute::Attached;
-        Some(Arrival { is_whole, has_room, may_answer_early, is_attached, at })
+        let has_route_headers = execution.request.has_shared_routes;
+        Some(Arrival { is_whole, has_room, may_answer_early, is_attached, has_route_headers, at })
     }
 }
 

@@ -24,6 +24,20 @@ pub(super) struct ExecutionResult {
     response: FreshResponse,
 }
 
+impl Arrival {
+    /// The service's response, for its client.
+    fn response(
+        self,
+        status: u16,
+        headers: &[(String, Vec<u8>)],
+        body: Vec<u8>,
+        rule: &Rule,
+    ) -> HttpResponse {
+        let fresh = HttpResponse::fresh(status, headers, body, &rule.responses);
+        HttpResponse { has_route_headers: self.has_route_headers, ..fresh }
+    }
+}
+
 impl ExecutionResult {
     /// Puts the `effective_status` into the report to the server, such as 503 for gRPC-Web's
     /// `UNAVAILABLE` in a 200. A whole stored response is left alone, because replays need its HTTP
@@ -47,13 +61,16 @@ impl ExecutionResult {
     ) -> Self {
         let can_keep_body = arrival.is_whole && arrival.has_room;
         let body_to_store = if can_keep_body { Some(&mut body) } else { None };
-        let outcome = responses::outcome(status, headers, body_to_store, &rule.store);
+        let mut outcome = responses::outcome(status, headers, body_to_store, &rule.store);
+        if let Outcome::Response(stored) = &mut outcome {
+            stored.has_route_headers = arrival.has_route_headers;
+        }
 
         let response = if arrival.is_attached {
             FreshResponse::PausedInEnvoy { hint: None }
         } else {
             let is_body_in_outcome = matches!(outcome, Outcome::Response(_));
-            let response = HttpResponse::fresh(status, headers, body, &rule.responses);
+            let response = arrival.response(status, headers, body, rule);
             FreshResponse::FromFilter { response, is_body_in_outcome }
         };
         Self { report: Report::Complete(outcome), response }
@@ -71,7 +88,7 @@ impl ExecutionResult {
         let response = if arrival.is_attached {
             FreshResponse::PausedInEnvoy { hint: None }
         } else {
-            from_filter(HttpResponse::fresh(status, headers, body, &rule.responses))
+            from_filter(arrival.response(status, headers, body, rule))
         };
 
         let (status, retry_after_us) = match kind {

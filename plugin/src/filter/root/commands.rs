@@ -144,7 +144,8 @@ impl Running {
         // The client may need errors as gRPC-Web, Connect or HTML.
         let mut translated = shared.translate_error(stream, response);
         let response = translated.as_mut().unwrap_or(response);
-        let has_route_headers = shared.take_reply_headers(stream).is_some() && !response.is_problem;
+        let gets_route_headers =
+            shared.take_reply_headers(stream).is_some() && !response.is_problem;
         let is_paused = shared.remove_stream(stream) == Some(RequestState::ResponsePaused);
         shared.save_content_type(stream, response);
         access_log::set_outcome(host, response.outcome, attempt);
@@ -154,8 +155,8 @@ impl Running {
             reply::replace(host, response);
         } else {
             reply::send_with(host, response, |sent| {
-                if has_route_headers {
-                    shared.save_reply_headers(stream, sent.headers.clone());
+                if gets_route_headers {
+                    shared.save_reply_headers(stream, reply::SentHeaders::of(sent));
                 }
             });
         }

@@ -26,6 +26,7 @@ use super::host::{Host, IdMap};
 use super::mailbox::Mailbox;
 use super::metrics::Metrics;
 use super::observations::Observations;
+use super::reply::SentHeaders;
 use super::results::Results;
 use super::timings::Timings;
 use super::uploads::Uploads;
@@ -95,7 +96,7 @@ pub(super) struct Shared {
     /// The content types to restore on local replies, by stream. Envoy changes some of them.
     content_types: RefCell<IdMap<ContentType>>,
     /// The headers of the filter's replies that the route may repeat, by stream.
-    reply_headers: RefCell<IdMap<HeaderLines>>,
+    reply_headers: RefCell<IdMap<SentHeaders>>,
     /// The guarded streams whose clients need errors as gRPC-Web, Connect or HTML. Saved early,
     /// because later filters change the request's headers.
     readers: RefCell<IdMap<Reader>>,
@@ -123,8 +124,6 @@ struct SavedRecipient {
     /// The index of the request's rule.
     rule: usize,
 }
-
-type HeaderLines = Vec<(String, Vec<u8>)>;
 
 // === impl Shared ===
 

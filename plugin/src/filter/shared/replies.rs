@@ -6,9 +6,10 @@
 
 use latchkey_core::request::recipient::Recipient;
 
-use super::{ContentType, HeaderLines, SavedRecipient, Shared};
+use super::{ContentType, SavedRecipient, Shared};
 use crate::filter::access_log;
 use crate::filter::host::Host;
+use crate::filter::reply::SentHeaders;
 use crate::responses::{HttpResponse, REPLAYED, Reader};
 
 impl Shared {
@@ -86,18 +87,18 @@ impl Shared {
     /// Notes that the service's responses for `stream` already have the headers that its route adds.
     /// Envoy adds them to the filter's reply again.
     pub(in crate::filter) fn expect_route_headers(&self, stream: u32) {
-        self.save_reply_headers(stream, HeaderLines::new());
+        self.save_reply_headers(stream, SentHeaders::default());
     }
 
     /// Saves the `headers` with which the filter answers `stream`, so that it can remove repeats.
-    pub(in crate::filter) fn save_reply_headers(&self, stream: u32, headers: HeaderLines) {
+    pub(in crate::filter) fn save_reply_headers(&self, stream: u32, headers: SentHeaders) {
         if let Ok(mut reply_headers) = self.reply_headers.try_borrow_mut() {
             reply_headers.insert(stream, headers);
         }
     }
 
     /// `None` unless the stream [expects its route's headers](Self::expect_route_headers).
-    pub(in crate::filter) fn take_reply_headers(&self, stream: u32) -> Option<HeaderLines> {
+    pub(in crate::filter) fn take_reply_headers(&self, stream: u32) -> Option<SentHeaders> {
         self.reply_headers.try_borrow_mut().ok()?.remove(&stream)
     }
 }

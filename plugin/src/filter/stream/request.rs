@@ -251,7 +251,7 @@ impl Stream {
         if let Some(reader) = self.reader {
             shared.save_reader(self.id, reader);
         }
-        if plan.is_attached || plan.has_shared_routes() {
+        if plan.is_attached || plan.has_shared_routes(rule) {
             shared.expect_route_headers(self.id);
         }
         if self.has_origin && plan.is_attached {

@@ -71,6 +71,8 @@ class Twins(Rig):
             if feature.second:
                 clusters.append(self.cluster(f"{name}-2", feature.second))
             rules[path] = rule_for(feature.rule_name, path) | feature.rule
+            if self.options.file == "simple":
+                rules[path]["execute"] = {"direct": True, **rules[path].get("execute", {})}
         filters = [feature.filter for feature in features if feature.filter]
         self.write(file, [listener("edge", self.port, virtual_hosts, filters, **settings), *listeners], clusters)
         (self.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": list(rules.values())}))

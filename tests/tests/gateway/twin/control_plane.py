@@ -272,26 +272,20 @@ def problems_of_check(site):
     return problems
 
 
-def tenant_route(tenant, **settings):
-    """Only the client's listener can judge `runtime_fraction`, so the internal listener asks it for the route's name."""
+def tenant_route(tenant):
     conditions = {"prefix": "/v1/", "headers": [{"name": "x-tenant", "string_match": {"exact": tenant}}]}
-    conditions["runtime_fraction"] = {"default_value": {"numerator": 100}}
-    return {"match": conditions, "route": {"cluster": "green", "prefix_rewrite": f"/{tenant}/"}, **settings}
+    return {"match": conditions, "route": {"cluster": "green", "prefix_rewrite": f"/{tenant}/"}}
 
 
 def problems_of_draining(site):
-    """A connection that outlives its listener keeps its route, or is refused. It never gets another's."""
+    """A connection that outlives its listener gets the route that a new connection would get."""
     site.action = {"cluster": "green"}
-    carried = {"request_headers_to_add": [{"header": {"key": "x-address", "value": "%DOWNSTREAM_LOCAL_PORT%"}}]}
-    own, other, by_header = tenant_route("own"), tenant_route("other"), tenant_route("own")
-    del by_header["match"]["runtime_fraction"]
+    own, other = tenant_route("own"), tenant_route("other")
     steps = [
         ([own], [other, own], "own", (201, b"green /own/payouts")),
         ([own], [other, own], "none", (201, b"green /v1/payouts")),
-        ([own], [other], "own", (503, 0)),
-        ([own], [], "own", (503, 0)),
-        ([own], [tenant_route("other", **carried), own], "own", (503, 0)),
-        ([other, by_header], [other, own], "own", (503, 0)),
+        ([own], [other], "own", (201, b"green /v1/payouts")),
+        ([], [own], "own", (201, b"green /own/payouts")),
     ]
     problems = []
     for old_routes, routes, tenant, expected in steps:

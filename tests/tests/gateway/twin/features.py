@@ -16,7 +16,7 @@ class Feature:
     rows: tuple = ()
     # A word of the reason, if `--into` refuses the feature.
     refused: str = ""
-    # The files that have it: `full` has an access log, `simple` gets direct mode, and `attached` asks for that mode.
+    # The files that have it: `full` has an access log, `simple` asks for direct mode, and `attached` for that mode.
     files: tuple = ("full",)
     # `|` begins the next priority. `hosts.py` explains the names.
     hosts: str = "a"
@@ -95,7 +95,7 @@ def aggregate(name):
 
 
 CHOICE_OF_HOSTS = [
-    Feature("canary", MANY, second="b", is_random=True, action={"weighted_clusters": {"clusters": [
+    Feature("canary", MANY, rows=("log-cluster",), second="b", is_random=True, action={"weighted_clusters": {"clusters": [
         {"name": "canary", "weight": 1}, {"name": "canary-2", "weight": 1},
     ]}}),
     Feature("weights_by_header", OK * 6, second="b", headers={"x-user": "{n}"}, action={"weighted_clusters": {
@@ -112,11 +112,10 @@ CHOICE_OF_HOSTS = [
     Feature("aggregate", OK * 4, rows=("counters",), hosts="", second="a gone", cluster=aggregate("aggregate"),
             action=SAFE, is_random=True),
     Feature("ejection", [500] + OK * 5, files=("full", "attached"), hosts="a broken", cluster=EJECTS),
-    Feature("frozen_host", [504] + OK * 5, rows=("timeout",), hosts="a frozen", cluster=EJECTS,
-            action={"timeout": "5s"}, rule={"execute": {"timeout_ms": 8000, "listen_ms": 1000}}),
-    Feature("frozen_by_header", [504] + OK * 3, [504, 504, 201, 201], ("timeout", "ejection"), hosts="a frozen",
-            cluster=EJECTS, action={"cluster_header": "x-cluster", "timeout": "5s"},
-            headers={"x-cluster": "frozen_by_header"}, rule={"execute": {"timeout_ms": 5000, "listen_ms": 1000}}),
+    Feature("slow_success", [504], OK, ("timeout", "ejection"), cluster=EJECTS | {"outlier_detection": {"consecutive_5xx": 1, "max_ejection_percent": 100}},
+            action={"timeout": "2s"}, headers={"x-seconds": "6"}),
+    Feature("frozen_host", [504] + OK * 3, [504, 504, 201, 201], ("timeout", "ejection"), hosts="a frozen",
+            cluster=EJECTS, action={"timeout": "5s"}, rule={"execute": {"timeout_ms": 5000, "listen_ms": 1000}}),
 ]
 
 RETRIES = [

@@ -42,11 +42,6 @@ fn features_are_no_worse_in_attached_mode() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_slow_success_ejects_no_host_but_a_frozen_host_is_ejected() -> anyhow::Result<()> {
-    output(&mut script("ejection.py", Vec::new())?).map(drop)
-}
-
-#[test]
 fn no_policy_makes_a_request_run_twice_in_any_mode() -> anyhow::Result<()> {
     output(&mut script("policies.py", Vec::new())?).map(drop)
 }

@@ -66,8 +66,6 @@ def write_files(rig, cases, received):
         cluster = {"name": name, "load_assignment": {"cluster_name": name, "endpoints": endpoints}}
         cluster["circuit_breakers"] = {"thresholds": [{"max_retries": 100}]}
         if mode == "internal":
-            # With this, the internal listener itself hedges, so that Envoy counts timeouts.
-            cluster["outlier_detection"] = {"enforcing_consecutive_5xx": 0}
             action["timeout"] = "1.2s"
         clusters.append(cluster | http_options(**({} if comes_after_into(mode, policy) else policy.get("cluster", {}))))
     rig.write("envoy.json", [listener("edge", rig.port, virtual_hosts, use_remote_address=True)], clusters)

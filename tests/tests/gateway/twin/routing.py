@@ -1,4 +1,4 @@
-"""A guarded request takes the route that it would take without Latchkey, with shared or copied routes, or in a direct call."""
+"""A guarded request takes the route that it would take without Latchkey, with routes by RDS or in the listener, or in a direct call."""
 
 import json
 import sys
@@ -42,6 +42,7 @@ def route_table():
     routes = [route_for(path, header, value, route={"cluster": "other"}) for path, (header, value, _) in CHOICES.items()]
     routes += [route_for(path, "idempotency-key", path, **action) for path, action in REFUSALS.items()]
     routes += [route_for(path, route={"cluster": "api"}) for path in [*CHOICES, *REFUSALS, "plain"]]
+    routes.append({"match": {"prefix": "/v2/"}, "route": {"cluster": "api"}})
     host = {"name": "api", "domains": ["*"], "routes": routes, "response_headers_to_add": ADDED}
     return {"name": "api", "internal_only_headers": ["x-user-id"], "virtual_hosts": [host]}
 
@@ -54,9 +55,10 @@ def start(rig, form, is_internal, has_latchkey, received):
     manager["route_config"] = route_table()
     if form == "direct":
         plain = [route_for(path, route={"cluster": "api"}) for path in [*REFUSALS, "plain"]]
+        plain.append({"match": {"prefix": "/v2/"}, "route": {"cluster": "api"}})
         manager["route_config"] = {"virtual_hosts": [{"name": "api", "domains": ["*"], "routes": plain}]}
         del manager["internal_address_config"]
-    if form == "shared":
+    if form == "rds":
         resource = {"@type": "type.googleapis.com/envoy.config.route.v3.RouteConfiguration", **manager.pop("route_config")}
         (rig.folder / "routes.json").write_text(json.dumps({"resources": [resource]}))
         manager["rds"] = {"route_config_name": "api", "config_source": {"path_config_source": {"path": "./routes.json"}}}
@@ -69,7 +71,9 @@ def start(rig, form, is_internal, has_latchkey, received):
 
     if has_latchkey:
         rig.start_server()
-        (rig.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": [rule_for("api", "/v1/")]}))
+        # The first rule gives each file an internal listener, whose headers no direct call may have.
+        rules = [rule_for("listener", "/v2/"), rule_for("api", "/v1/", execute={"direct": True} if form == "direct" else {})]
+        (rig.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": rules}))
         if (result := rig.into("envoy.json", "--config", "rules.json")).returncode:
             raise Failure(result.stderr.decode())
     file = "guarded-envoy.json" if has_latchkey else "envoy.json"
@@ -99,15 +103,21 @@ def play(options, form, is_internal, has_latchkey):
 
             names = ["location", *(added["header"]["key"] for added in ADDED)]
             of_client = {(it.start, *(it.header(name).replace(str(rig.port), "PORT") for name in names)) for it in responses}
-            of_hosts = [(host, it.header("x-user-id"), it.header("x-envoy-internal")) for host, it in received[path]]
+            of_hosts = [(host, it.header("x-user-id"), it.header("x-envoy-internal"), it.header("latchkey-context")) for host, it in received[path]]
             facts[path] = (of_client, of_hosts)
+
+        # Latchkey guards these under `/v1/`, but they would take the route of `/v2/`.
+        for number, dots in enumerate(["../", "..%2F", "%2e%2E/", "..;a/"] if has_latchkey and form != "direct" else []):
+            response = send(rig.port, "POST", f"/v2/{dots}v1/plain", {"x-call": dots, "idempotency-key": f"dots-{number}"}, "{}")
+            if response.start != "403" or received[dots]:
+                raise Failure(f"a path with {dots} gets {response.start}")
     return facts
 
 
 def main():
     options = arguments(__doc__).parse_args()
     problems = {}
-    for form in ("shared", "copied", "direct"):
+    for form in ("rds", "inline", "direct"):
         for is_internal in (True, False):
             plain, guarded = (play(options, form, is_internal, has_latchkey) for has_latchkey in (False, True))
             for path, expected in plain.items():

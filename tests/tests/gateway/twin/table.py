@@ -32,6 +32,7 @@ IF_NAMED = {
     "counters": r"counter\..*(upstream_rq_(503|5xx|completed|retry.*))|.*x-envoy-attempt-count|log\.retries_exhausted",
     "log-line": r"log\.has_second_line",
     "log-gaps": r"log\.(host|flags|details|time)",
+    "log-cluster": r"log\.cluster",
     "traces": r"log\.trace|service\.header\.tracestate",
     "cookies": r"client\.header\.set-cookie",
     "connections": r"service\.header\.\(new connection\)",

@@ -274,8 +274,7 @@ fn a_response_supplied_to_resolve_a_key_is_classified_like_an_upstream_response(
     for answer in ["201", "202", "302", "422", "200 declined", "200 pending", "302 succeeded"] {
         let (status, direct) = read(answer);
         let headers = vec![("idempotency-outcome".to_owned(), answer.as_bytes()[3..].to_vec())];
-        let supplied =
-            Outcome::Response(Response { status, headers, body: Vec::new(), made_for: None });
+        let supplied = Outcome::Response(Response::new(status, headers, Vec::new()));
         assert_eq!(Meaning::Final(supplied.kind()), direct, "{answer}");
     }
 }

@@ -25,7 +25,7 @@ static_resources:
               - match: { prefix: /v1/payments }
                 route: { cluster: payments }
               - match: { prefix: / }
-                request_headers_to_add: [{ header: { key: x-fallback, value: "%PROTOCOL%" } }]
+                request_headers_to_add: [{ header: { key: x-fallback, value: "%REQ(:METHOD)%" } }]
                 route: { cluster: web }
           http_filters:
           - name: envoy.filters.http.jwt_authn

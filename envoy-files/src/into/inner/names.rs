@@ -1,0 +1,60 @@
+//! `envoy-config --into`: names a connection manager's internal listener, and its cluster.
+
+use latchkey_core::hex;
+use sha2::{Digest as _, Sha256};
+
+use crate::into::plan::{Plan, Target};
+use crate::into::rules;
+use crate::node::Node;
+use crate::read::{EXECUTE_CLUSTER, Manager, is_generated};
+
+/// The name for a manager's internal listener. `kept` has the names that other, unchanged Latchkey
+/// filters use.
+///
+/// Under LDS, an open connection keeps its old filter, which calls the newest listener with that
+/// name. So the name must never pass to another listener or filter chain, and follows from them
+/// alone. Static listeners change only with a restart, so they can keep any name.
+pub(in crate::into) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String {
+    let digest = hex::encode(&Sha256::digest(identity(target))[..4]);
+    let derived = format!("{EXECUTE_CLUSTER}_{digest}");
+    if target.discovered_in().is_some() {
+        return derived;
+    }
+
+    let gateway = target.gateway;
+    let is_planned = |name: &str| {
+        kept.iter().any(|other| other == name)
+            || plan.inner.iter().any(|listener| listener.name == name)
+    };
+    let mut own = target.guard.into_iter().flat_map(rules::execute_clusters);
+    if let Some(name) =
+        own.find(|name| !is_planned(name) && gateway.cluster(name).is_some_and(is_generated))
+    {
+        return name;
+    }
+
+    let is_taken = is_planned(EXECUTE_CLUSTER)
+        || gateway.cluster(EXECUTE_CLUSTER).is_some()
+        || gateway.listeners().iter().any(|other| other.text("name") == Some(EXECUTE_CLUSTER));
+    if is_taken { derived } else { EXECUTE_CLUSTER.to_owned() }
+}
+
+/// What tells the target's listener and filter chain from all others. Each goes by its name. If that
+/// is missing or repeated, it goes by the connections that it takes.
+fn identity(target: &Target<'_>) -> String {
+    let Manager { listener, chain, .. } = target.manager;
+    let text = |field: Option<Node<'_>>| field.map(|it| it.value().to_string()).unwrap_or_default();
+    let of_listener = text(listener.get("name").or_else(|| listener.get("address")));
+
+    let name = chain.text("name").unwrap_or_default();
+    let chains = listener.items("filter_chains");
+    let is_default = chains.iter().all(|other| other.path() != chain.path());
+    let namesakes = chains.iter().filter(|other| other.text("name") == Some(name)).count();
+    if is_default {
+        format!("{of_listener} default")
+    } else if !name.is_empty() && namesakes == 1 {
+        format!("{of_listener} {name:?}")
+    } else {
+        format!("{of_listener} {}", text(chain.get("filter_chain_match")))
+    }
+}

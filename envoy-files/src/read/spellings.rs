@@ -1,0 +1,49 @@
+//! Finds the routes that a rule's requests take if they spell their path in another way. A rule for
+//! `/v1/payments` also guards `/V1/payments` and `/public/../v1/payments`.
+
+use latchkey_core::config::Rule;
+
+use super::{ANY_METHOD, Gateway, Manager, Matcher, Overlap, RULE, Route, Traffic, overlap};
+
+/// Whether a path with the segment `..` can reach the router.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Dots {
+    /// Such a request can take any route with a prefix.
+    Pass,
+    Stop,
+}
+
+impl<'a> Gateway<'a> {
+    /// The routes of `manager` that other spellings can take. They may include the usual ones.
+    pub(crate) fn routes_of_other_spellings(
+        &self,
+        manager: &Manager<'a>,
+        rule: &Rule,
+        dots: Dots,
+    ) -> Vec<Route<'a>> {
+        let usual_routes = self.routes(manager, Traffic::before(rule));
+        let mut routes = self.all_routes(manager).unwrap_or_default();
+        routes.retain(|route| {
+            let has_host = rule.matches.hosts.is_empty()
+                || usual_routes.iter().any(|usual| usual.host.path() == route.host.path());
+            let is_exact =
+                route.node.at("match.path").or(route.node.at("match.connect_matcher")).is_some();
+            let takes_dots = dots == Dots::Pass && !is_exact && !rule.matches.paths.is_empty();
+
+            has_host && route.node.text(RULE).is_none() && (takes_dots || is_fallback(route, rule))
+        });
+        routes
+    }
+}
+
+/// Whether the route takes the rule's requests that earlier routes miss, even without a `..`.
+fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
+    // A header can override a request's method, so conditions on the method exclude no route.
+    let mut any_method = rule.clone();
+    any_method.matches.methods.extend(ANY_METHOD.map(str::to_owned));
+    let method = Matcher::of(&route.node).and_then(|matcher| matcher.only_method());
+    any_method.matches.methods.extend(method.map(str::to_owned));
+
+    let mut paths = rule.matches.paths.iter();
+    paths.any(|path| overlap(&route.node, &any_method, Some(path)) != Overlap::None)
+}
