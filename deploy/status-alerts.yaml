@@ -115,6 +115,7 @@ groups:
     expr: |
       increase(envoy_listener_manager_lds_update_rejected[10m]) > 0
       or increase(envoy_listener_manager_lds_update_failure[10m]) > 0
+      or increase(envoy_extension_config_discovery_http_filter_latchkey_update_failure[10m]) > 0
       or (
         last_over_time(envoy_listener_manager_lds_update_rejected[10m])
           + last_over_time(envoy_listener_manager_lds_update_failure[10m]) > 0

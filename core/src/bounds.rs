@@ -66,9 +66,9 @@ pub(crate) const METHODS_MAX: usize = 16;
 /// The most hosts that a rule may list. Each is matched against every request.
 pub(crate) const HOSTS_MAX: usize = 64;
 /// The most paths that a rule may list. Each is matched against every request.
-pub(crate) const PATHS_MAX: usize = 256;
+pub const PATHS_MAX: usize = 256;
 /// The longest request line that most servers accept.
-pub(crate) const PATH_BYTES_MAX: usize = 8 * 1024;
+pub const PATH_BYTES_MAX: usize = 8 * 1024;
 /// The longest regular expression for a path. It is tried on every request.
 pub(crate) const PATTERN_BYTES_MAX: usize = 1024;
 

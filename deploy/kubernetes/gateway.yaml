@@ -32,11 +32,24 @@ spec:
       - { name: tmp, emptyDir: {} }
 
       initContainers:
-      # The filter is too large for a ConfigMap. To upgrade the filter, upgrade your servers, and then change this tag.
+      # The filter is too large for a ConfigMap. To upgrade the filter, upgrade your servers, and then change both tags.
       - name: filter
         image: registry.invalid/latchkey:0.10.0
         args: [ envoy-config, --filter, /filter/latchkey_plugin.wasm, --write ]
         volumeMounts: [ { name: filter, mountPath: /filter } ]
+        resources:
+          requests: { cpu: 100m, memory: 64Mi }
+          limits: { memory: 256Mi }
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: { drop: [ ALL ] }
+      # Envoy itself would start with an invalid file of rules, and answer each request with 503.
+      - name: check
+        image: registry.invalid/latchkey:0.10.0
+        args: [ check, --start, --envoy, /etc/envoy/envoy.yaml ]
+        envFrom: [ { secretRef: { name: gateway } } ]
+        volumeMounts: [ { name: config, mountPath: /etc/envoy, readOnly: true } ] # CHANGE: as for Envoy below.
         resources:
           requests: { cpu: 100m, memory: 64Mi }
           limits: { memory: 256Mi }

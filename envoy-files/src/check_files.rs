@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use latchkey_core::config::Config;
+use latchkey_core::config::{Config, Environment, read_secret};
 
 use crate::finding::Findings;
 use crate::input::{Document, InputError};
@@ -33,8 +33,62 @@ pub fn findings_in_files(
 
     let filter = filter.map(Document::read).transpose()?;
     let envoy = envoy.map(|path| Source::read(path, resources)).transpose()?;
-    let old = old.map(Document::read_envoy).transpose()?;
+    let old = old.map(read_old).transpose()?;
     check_source(filter.as_ref(), envoy.as_ref(), old.as_ref(), network)
+}
+
+/// Reads the configuration that a change replaces, with the rules from its folder.
+fn read_old(path: &Path) -> Result<Document, InputError> {
+    let old = Document::read_envoy(path)?;
+    let has_stubs = path.is_file()
+        && Source::new(&old, &[]).is_ok_and(|it| it.stubs.iter().any(|it| it.settings.is_none()));
+    if !has_stubs {
+        return Ok(old);
+    }
+    Ok(Source::read(path, &[])?.gathered()?.file().clone())
+}
+
+/// Checks only what the filter needs to start: valid rules in `envoy`, and their variables.
+///
+/// # Errors
+/// Why it would not start.
+pub fn check_start(
+    envoy: &Path,
+    resources: &[PathBuf],
+    environment: Environment<'_>,
+) -> Result<(), InputError> {
+    let source = Source::read(envoy, resources)?;
+    source.gathered()?;
+
+    let document = source.file();
+    let unusable = |reason| InputError::whole(&document.name, reason);
+    let gateway = Gateway::new(&document.name, &source.yaml);
+    let guards = gateway.guards();
+    if guards.is_empty() && !gateway.may_have_more() {
+        return Err(unusable("it has no Latchkey filter".to_owned()));
+    }
+
+    for guard in guards {
+        let embedded = checks::embedded(&guard, document).map_err(|error| source.locate(error))?;
+        let config =
+            embedded.ok_or_else(|| InputError::unconfigured(document, guard.plugin.path()))?.config;
+
+        let variables =
+            guard.plugin.get("vm_config").and_then(|vm| vm.get("environment_variables"));
+        let of_vm = |name: &str| {
+            let variables = variables.as_ref()?;
+            let mut written = variables.entries("key_values").into_iter();
+            match written.find(|(other, _)| *other == name) {
+                Some((_, value)) => value.value().as_str().map(str::to_owned),
+                None => environment(name).filter(|_| guard.variables().contains(&name)),
+            }
+        };
+        for secret in &config.secrets {
+            read_secret(&secret.env, &of_vm).map_err(unusable)?;
+        }
+        config.token(&of_vm).map_err(unusable)?;
+    }
+    Ok(())
 }
 
 /// Checks the filter's configuration and Envoy's. Without `filter`, it uses the configuration that

@@ -15,7 +15,7 @@
 //! | `checks` | What `latchkey check` finds around each filter. |
 //! | `change`, `removal` | Compare two configurations, and take Latchkey out of one. |
 //! | `coverage`, `write` | List the guarded routes and how Latchkey changes their behaviour, hand the rules to other commands, and print our files from templates. |
-//! | `into` | Plans `--into` and `--remove`. |
+//! | `into` | Plans `--into`, `--remove` and `latchkey apply`. |
 //! | `check_files` | Runs all checks on a user's files. |
 
 #![forbid(unsafe_code)]
@@ -44,18 +44,21 @@ mod write;
 mod yaml;
 
 use check_files::check_source;
-pub use check_files::{check, check_against, findings_in_files};
+pub use check_files::{check, check_against, check_start, findings_in_files};
 pub use coverage::differences::{DIFFERENCES, Difference};
 pub use coverage::filters::{Filter, NamedRule, with_checked_filters, with_filters_of_files};
 pub use endpoint::Endpoint;
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};
-pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
+pub use into::{
+    Fitted, Installed, IntoError, IntoRequest, NewRules, Removed, RulesFile, Split, folder_of,
+    into, remove, split,
+};
 pub use lint::{Lint, RESTART, Severity};
 pub use network::Network;
 pub use output::{EXIT_UNUSABLE, Output, as_lines, brief, human, json, report};
 pub use rules::flags::OrderFlags;
-pub use source::read_resources;
+pub use source::{FOLDER, read_resources};
 pub use write::{
     IMAGE, Local, Manifests, Platform, RouteName, STATE_SERVICE, Stage, Target, UpstreamTls,
     Values, default_rules, has_only_senders, local, manifests, new_envoy_file, prints_api_keys,

@@ -260,9 +260,8 @@ lints! {
         => "Embed the file in Envoy's configuration. To check what Envoy runs, pass only \
             `--envoy`.";
     RulesOutdated = ("rules-outdated", Warning):
-        "Envoy reads the rules from its own file, so your latest change has no effect yet."
-        => concat!("Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`. \
-         Then ", drain_and_restart!(), ".");
+        "Envoy reads its own copy of the rules, so your latest change has no effect yet."
+        => "Run the command that the finding prints. See [Apply rules](applying.md).";
     FieldInherited = ("field-inherited", Note):
         "If you delete `namespace`, `previous_namespace`, `secrets`, `state` or `limits` from \
          your rules, the value in Envoy's file stays in force."
@@ -802,7 +801,8 @@ lints! {
     EnforcedNow = ("enforced-now", Note):
         "A retry can still run if its observed request has not finished, or if it reaches a \
          gateway that still observes."
-        => "Switch all gateways soon after each other. See [Observe, then enforce](observe.md).";
+        => "Switch with [`latchkey apply`](applying.md#begin-to-enforce), which waits for both. \
+            Otherwise switch all gateways soon after each other.";
     ValueUnreadable = ("value-unreadable", Warning):
         "The check needs this value, and cannot read it. It can miss a mistake, such as a timeout \
          that ends a request too early."

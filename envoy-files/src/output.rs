@@ -106,9 +106,11 @@ pub fn human(findings: &Findings) -> String {
 pub fn brief(findings: &Findings) -> String {
     let mut text = String::new();
     for finding @ Finding { lint, place, what, instead, .. } in findings.all() {
-        text += &format!("{}[{}]: {what}\n", finding.severity().name(), lint.id());
+        let line = format!("{}[{}]: {what}\n", finding.severity().name(), lint.id());
         if finding.severity() != Severity::Note {
-            text += &format!("  at: {place}\n  why: {}\n  instead: {instead}\n", lint.why());
+            text += &format!("{line}  at: {place}\n  why: {}\n  instead: {instead}\n", lint.why());
+        } else if !text.contains(&line) {
+            text += &line;
         }
     }
     text

@@ -15,8 +15,8 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::block_on;
 use crate::commands::shared::watch::watch;
 use crate::commands::{
-    ask_test, audit, check, completion, drain, envoy_config, explain, init, keys, serve, store,
-    token, up,
+    ask_test, audit, check, completion, drain, envoy_config, explain, init, keys, live, serve,
+    store, token, up,
 };
 use crate::output::{print_error, print_output};
 use crate::up::UpArguments;
@@ -173,6 +173,25 @@ pub enum OperatorCommand {
     /// It needs no server. Without NAME, it lists all names. An unknown name exits with 2.
     Explain(explain::ExplainArguments),
 
+    /// Change the rules of a running Envoy
+    ///
+    /// The command compares the new rules with the installed ones, and refuses a change that would lose keys.
+    /// If Envoy does not take the new rules, it restores the old ones. Before a rule enforces, it pauses that
+    /// rule until no gateway has an observed request left, and needs your token to ask a server about that.
+    #[command(after_long_help = live::HELP)]
+    Apply(live::apply::ApplyArguments),
+
+    /// Stop an endpoint, as during a bad deploy
+    ///
+    /// Finished keys still replay, and stuck keys keep their error. Other requests that may change something
+    /// get 503, which costs no attempt. The pause lasts through `apply` and restarts, until `resume`.
+    #[command(after_long_help = live::HELP)]
+    Pause(live::pause::PauseArguments),
+
+    /// End the pause of an endpoint
+    #[command(after_long_help = live::HELP)]
+    Resume(live::pause::ResumeArguments),
+
     /// Let an Envoy finish its requests before you stop it
     ///
     /// Envoy first fails its health check, and goes on serving for up to a minute while its clients
@@ -222,6 +241,9 @@ impl OperatorCommand {
             Self::Observations(server) => observations::run(server),
             Self::Init(arguments) => block_on(init::run(arguments)),
             Self::Explain(arguments) => explain::run(arguments),
+            Self::Apply(arguments) => block_on(live::apply::run(arguments)),
+            Self::Pause(arguments) => block_on(live::pause::pause(arguments)),
+            Self::Resume(arguments) => block_on(live::pause::resume(arguments)),
             Self::Drain(arguments) => block_on(drain::run(arguments)),
             Self::Me(server) => me::run(server),
             Self::Session(command) => session::run(command),

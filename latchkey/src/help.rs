@@ -25,7 +25,7 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
         ],
     ),
     ("Manage access", &["token", "session", "me", "audit"]),
-    ("Maintain", &["drain", "store", "completion"]),
+    ("Maintain", &["apply", "pause", "resume", "drain", "store", "completion"]),
 ];
 
 const WHERE_TO_START: &str = "\
@@ -70,7 +70,7 @@ fn with_short_help(command: Command) -> Command {
         None => flag.hide_short_help(true).display_order(USUAL.len()),
     };
     command.mut_args(arrange).after_help(
-        "Keep your rules in rules.json. After each change of them or of your routes, run:\n  \
+        "Keep your rules in rules.json. Run this once, and `latchkey apply` for later changes:\n  \
          latchkey envoy-config --into envoy.yaml --config rules.json --write\n\n\
          --help has all flags, such as those for a new file, Envoy Gateway and Istio.",
     )

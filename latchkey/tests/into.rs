@@ -68,6 +68,17 @@ impl Folder {
         fs::read_to_string(self.path(name)).unwrap()
     }
 
+    /// The file of rules that `envoy.yaml` loads.
+    fn rules_file(&self) -> String {
+        let text = self.read("envoy.yaml");
+        let start = text.find("latchkey/rules-").unwrap();
+        text[start..].split_inclusive(".yaml").next().unwrap().to_owned()
+    }
+
+    fn rules(&self) -> String {
+        self.read(&self.rules_file())
+    }
+
     fn names(&self) -> Vec<String> {
         let entries = fs::read_dir(self.0.path()).unwrap();
         let mut names: Vec<_> =
@@ -157,7 +168,7 @@ fn a_terminal_asks_only_before_it_drops_a_protection_and_the_default_is_no() {
     folder.write_rules("");
     assert_eq!(folder.at_terminal(APPLY, "\n").code, Some(0));
     folder.write_rules(r#""mode": "observe","#);
-    let before = (folder.names(), folder.read("envoy.yaml"));
+    let before = (folder.names(), folder.rules());
     assert!(
         !folder.at_terminal(&APPLY.replace("--write", "--diff"), "\n").stdout.contains(QUESTION)
     );
@@ -166,10 +177,10 @@ fn a_terminal_asks_only_before_it_drops_a_protection_and_the_default_is_no() {
         let (warning, _) = refused.stdout.split_once(QUESTION).unwrap();
         assert!(warning.contains(r#""mode": "enforce""#), "{warning}");
         assert_eq!(refused.code, Some(1));
-        assert_eq!((folder.names(), folder.read("envoy.yaml")), before);
+        assert_eq!((folder.names(), folder.rules()), before);
     }
     assert_eq!(folder.at_terminal(APPLY, "y\n").code, Some(0));
-    assert!(folder.read("envoy.yaml").contains("observe"));
+    assert!(folder.rules().contains("observe"));
 }
 
 #[test]
@@ -187,7 +198,8 @@ fn git_takes_no_file_with_secrets() {
     let git =
         |line: &str| run(Command::new("git").args(line.split(' ')).current_dir(folder.0.path()));
     git("init");
-    assert_eq!(git("ls-files --others --exclude-standard").stdout, ".gitignore\nenvoy.yaml\n");
+    let taken = git("ls-files --others --exclude-standard --exclude latchkey/*.yaml").stdout;
+    assert_eq!(taken, ".gitignore\nenvoy.yaml\n");
 }
 
 #[test]
@@ -235,11 +247,17 @@ fn standard_input_and_a_file_of_rules_give_the_same_as_flags() {
 #[test]
 fn writing_keeps_every_earlier_version_and_a_second_run_writes_nothing() {
     let folder = Folder::new();
-    let printed = folder.succeed(ADD).stdout;
     assert_eq!(folder.succeed(&format!("{ADD} --write")).stdout, "");
-    assert_eq!(folder.read("envoy.yaml"), printed);
-    let written =
-        [".gitignore", "envoy.yaml", "envoy.yaml.bak", "latchkey.env", "latchkey_plugin.wasm"];
+    let first_file = folder.read("envoy.yaml");
+    let (rules_file, first_rules) = (folder.rules_file(), folder.rules());
+    let written = [
+        ".gitignore",
+        "envoy.yaml",
+        "envoy.yaml.bak",
+        "latchkey",
+        "latchkey.env",
+        "latchkey_plugin.wasm",
+    ];
     assert_eq!(folder.names(), written);
 
     assert!(folder.succeed("--into envoy.yaml --write").stderr.contains("up to date"));
@@ -248,7 +266,37 @@ fn writing_keeps_every_earlier_version_and_a_second_run_writes_nothing() {
 
     folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
     assert_eq!(folder.read("envoy.yaml.bak"), ENVOY);
-    assert_eq!(folder.read("envoy.yaml.bak.2"), printed);
+    assert_eq!(folder.read("envoy.yaml.bak.2"), first_file);
+    assert_eq!(folder.read(&rules_file), first_rules, "a running Envoy watches that file");
+}
+
+#[test]
+fn two_envoy_files_in_one_directory_keep_their_own_rules_and_check_compares_them() {
+    let folder = Folder::new();
+    fs::write(folder.path("staging.yaml"), ENVOY).unwrap();
+    folder.succeed(&format!("{ADD} --write"));
+    folder.succeed(&format!("{ADD} --write").replace("envoy.yaml", "staging.yaml"));
+    assert!(!folder.read("staging.yaml").contains(&folder.rules_file()));
+
+    folder.succeed("--into envoy.yaml --observe --write");
+    let mut check = Command::new(env!("CARGO_BIN_EXE_latchkey"));
+    check.args(["check", "--envoy", "envoy.yaml", "--against", "envoy.yaml.bak.2"]);
+    let found = run(check.current_dir(folder.0.path())).stdout;
+    assert!(found.contains("keys-forgotten"), "{found}");
+}
+
+#[test]
+fn a_printed_file_has_its_rules_inside_and_a_written_one_needs_its_folder() {
+    let folder = Folder::new();
+    folder.succeed(&format!("{ADD} --write --envoy-dir /etc/envoy"));
+    assert!(folder.read("envoy.yaml").contains("path: /etc/envoy/latchkey/rules-"));
+    let printed = folder.succeed("--into envoy.yaml").stdout;
+    assert!(printed.contains("/v1/payments") && !printed.contains("config_discovery"));
+
+    let rules_file = folder.rules_file();
+    fs::remove_file(folder.path(&rules_file)).unwrap();
+    let refused = folder.run(&format!("{ADD} --write"));
+    assert!(refused.code == Some(2) && refused.stderr.contains(&rules_file), "{}", refused.stderr);
 }
 
 #[test]
@@ -270,8 +318,8 @@ fn writing_keeps_a_link_and_the_permissions() {
     fs::set_permissions(folder.path("real.yaml"), Permissions::from_mode(0o640)).unwrap();
     folder.succeed(&format!("{ADD} --write"));
     assert!(folder.path("envoy.yaml").is_symlink());
-    assert!(folder.read("real.yaml").contains("/v1/payments"));
-    for name in ["real.yaml", "real.yaml.bak"] {
+    assert!(folder.read("real.yaml").contains("latchkey"));
+    for name in ["real.yaml", "real.yaml.bak", &folder.rules_file()] {
         assert_eq!(fs::metadata(folder.path(name)).unwrap().permissions().mode() & 0o777, 0o640);
     }
 }
@@ -308,14 +356,14 @@ fn a_rule_without_an_order_takes_one_later() {
     for finding in ["warning[order-numbers-guessable]", "note[orders-not-covered]"] {
         assert!(changed.stderr.contains(finding), "{}", changed.stderr);
     }
-    let text = folder.read("envoy.yaml");
+    let text = folder.rules();
     assert!(text.contains(r#""once_per": "body:order.id""#), "{text}");
     assert!(text.contains(r#""open_to_strangers": false"#), "{text}");
     assert!(folder.succeed(&format!("{ADD} --write")).stderr.contains("up to date"));
 
     let refused = folder.run("--into envoy.yaml --once-per body:invoice --write");
     assert!(refused.stderr.contains("error[orders-reopened]"), "{}", refused.stderr);
-    assert_eq!((refused.code, folder.read("envoy.yaml")), (Some(1), text));
+    assert_eq!((refused.code, folder.rules()), (Some(1), text));
 }
 
 #[test]
@@ -330,7 +378,7 @@ fn a_service_that_checks_logins_itself_is_led_to_its_field() {
     let add = format!("{add} --credential header:authorization --credential cookie:id --write");
     let notes = folder.succeed(&add).stderr;
     assert!(!notes.contains("fingerprint.headers") && !notes.contains("a stranger who"), "{notes}");
-    let text = folder.read("envoy.yaml").replace(char::is_whitespace, "");
+    let text = folder.rules().replace(char::is_whitespace, "");
     assert!(text.contains(r#""headers":["authorization","cookie:id"]"#), "{text}");
     assert!(folder.succeed(&add).stderr.contains("up to date"));
 }
@@ -341,7 +389,7 @@ fn a_session_needs_no_client_and_has_no_finding() {
     let add = "--into envoy.yaml --path /checkout --one-at-a-time cookie:id --write";
     let notes = folder.succeed(add).stderr;
     assert!(!notes.contains("docs/check.md") && !notes.contains("--once-per"), "{notes}");
-    let text = folder.read("envoy.yaml");
+    let text = folder.rules();
     assert!(text.contains(r#""one_at_a_time": "cookie:id""#) && !text.contains(r#""client""#));
     assert!(folder.succeed(add).stderr.contains("up to date"));
 }
@@ -418,7 +466,7 @@ fn a_full_disk_fails_the_command() {
 fn a_removal_writes_the_first_file_again_and_keeps_the_secret() {
     let folder = Folder::new();
     folder.succeed(&format!("{ADD} --write"));
-    let first = folder.read("envoy.yaml");
+    let first = folder.succeed("--into envoy.yaml").stdout;
     folder.succeed(&format!("{ADD} --path /v1/quotes --write"));
     assert_eq!(folder.run(&format!("{ADD} --write")).code, Some(1));
     assert_eq!(folder.succeed(&format!("{ADD} --stop-guarding")).stdout, first);
@@ -449,7 +497,7 @@ fn a_file_for_lds_changes_in_place_so_that_a_running_envoy_does_not_load_it() {
     assert_eq!(folder.run(ADD).code, Some(2), "standard output holds only one file");
     assert!(folder.succeed(&format!("{ADD} --diff")).stdout.contains("+++ lds.yaml"));
     folder.succeed(&format!("{ADD} --write"));
-    assert!(folder.read("lds.yaml").contains("/v1/payments") && inode() == before);
+    assert!(folder.read("lds.yaml").contains("latchkey/rules-") && inode() == before);
     assert_eq!(folder.read("lds.yaml.bak"), listeners);
 
     let guarded = folder.read("lds.yaml");
@@ -504,7 +552,7 @@ fn a_file_that_the_last_release_has_changed_takes_a_new_filter_and_another_path(
         assert!(!folder.path("latchkey.env").exists(), "a new secret would lose the stored keys");
 
         folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
-        let text = folder.read("envoy.yaml");
+        let text = folder.read("envoy.yaml") + &folder.rules();
         for part in ["/v1/payments", "/v1/refunds", "route_config: *latchkey_routes"] {
             assert!(text.contains(part), "no {part} in {text}");
         }

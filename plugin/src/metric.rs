@@ -78,6 +78,10 @@ pub const UNSAFE_REQUESTS: &str = "latchkey_unsafe_requests";
 /// The gauge of workers that have observations or counts which no server has taken yet.
 pub const WORKERS_REPORTING: &str = "latchkey_workers_reporting";
 
+/// The gauge of workers on which requests that replaced rules have observed are still running or
+/// unreported.
+pub const WORKERS_FINISHING: &str = "latchkey_workers_finishing";
+
 /// The gauge with the Unix time at which a server last answered. It is 0 after a failed call.
 pub const STATE_REACHED_AT: &str = "latchkey_state_reached_at";
 
@@ -201,6 +205,7 @@ mod tests {
             SAFE_REQUESTS,
             UNSAFE_REQUESTS,
             WORKERS_REPORTING,
+            WORKERS_FINISHING,
             STATE_REACHED_AT,
             REJECTED_CONFIGURATION,
         ]);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use latchkey_core::time::{DAY_US, MINUTE_S, SECOND_US};
-use latchkey_state::endpoint::{GATEWAYS_MAX, GatewaySeen, Gateways, RuleModes};
+use latchkey_state::endpoint::{GATEWAYS_MAX, GatewaySeen, Gateways, RevisionState, RuleModes};
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use serde::{Deserialize, Serialize};
@@ -54,6 +54,8 @@ struct Worker {
     last_s: u64,
     /// How many requests it was running at its last call.
     executions: u32,
+    #[serde(default)]
+    revision: RevisionState,
 }
 
 /// Adds this server's gateways to the shared entry.
@@ -99,6 +101,7 @@ pub(super) async fn read(
             namespace: group.namespace.clone(),
             rules: rules.clone(),
             executions_in_flight: worker.executions,
+            revision: worker.revision,
             last_seen: instant(worker.last_s),
             first_seen: instant(worker.first_s),
         }));
@@ -138,6 +141,17 @@ fn merged(mut groups: Vec<Group>, own: &[GatewaySeen], now_s: u64) -> Vec<Group>
 /// Adds a worker to its group, which is created if necessary. Of a known worker, it keeps the
 /// earliest first call and the latest last one.
 fn add(groups: &mut Vec<Group>, seen: &GatewaySeen, now_s: u64) {
+    // Only a worker's newest rules count, and another server may have heard of them first.
+    for group in &mut *groups {
+        let Some(known) = group.workers.get(&seen.worker) else { continue };
+        if known.revision.generation > seen.revision.generation {
+            return;
+        }
+        if known.revision.generation < seen.revision.generation {
+            group.workers.remove(&seen.worker);
+        }
+    }
+
     let is_own = |group: &Group| {
         group.namespace == seen.namespace
             && group.configuration_hash == seen.configuration_hash
@@ -164,6 +178,7 @@ fn add(groups: &mut Vec<Group>, seen: &GatewaySeen, now_s: u64) {
         first_s: now_s.saturating_sub(seen.age().as_secs()),
         last_s: now_s.saturating_sub(seen.silence().as_secs()),
         executions: seen.executions_in_flight,
+        revision: seen.revision,
     };
     let known = group.workers.entry(seen.worker.clone()).or_insert_with(|| worker.clone());
     known.first_s = known.first_s.min(worker.first_s);

@@ -11,13 +11,15 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
+use latchkey_api::gateways::{GatewayList, GatewayQuery, GatewayRule, GatewayWorker};
 use latchkey_state::endpoint::{GATEWAY_LIVE, GatewaySeen};
 use latchkey_state::statistics::WorkerActivity;
 
+use super::fleet;
 use crate::Admin;
 use crate::auth::extract::Viewer;
-use crate::http::problem::ApiError;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::QueryParams;
 
 const ROLLOUT_MAX: Duration = Duration::from_secs(15 * 60);
 
@@ -26,17 +28,24 @@ const HANDOVER_S: u64 = 20;
 
 /// List the gateways that have called this server in the last day
 #[utoipa::path(
-    get, path = "/gateways", operation_id = "list_gateways", tag = "gateways",
+    get, path = "/gateways", operation_id = "list_gateways", tag = "gateways", params(GatewayQuery),
     responses((status = 200, body = GatewayList), ApiError),
 )]
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
-) -> Json<GatewayList> {
+    QueryParams(query): QueryParams<GatewayQuery>,
+) -> ApiResult<Json<GatewayList>> {
     let scope = actor.sees();
+    if query.all_servers == Some(true) {
+        let mut workers = fleet::read(&admin, &scope).await?.unwrap_or_default();
+        workers.sort_by(|one, other| (&one.node, &one.worker).cmp(&(&other.node, &other.worker)));
+        return Ok(Json(describe(workers)));
+    }
+
     let mut workers = admin.endpoint.gateways().list();
     workers.retain(|worker| scope.has(&worker.namespace));
-    Json(describe(workers))
+    Ok(Json(describe(workers)))
 }
 
 pub(super) fn is_live(worker: &GatewaySeen) -> bool {
@@ -49,6 +58,10 @@ pub(super) fn describe(seen: Vec<GatewaySeen>) -> GatewayList {
 }
 
 fn describe_worker(seen: GatewaySeen) -> GatewayWorker {
+    let modes = seen.rules.as_deref().cloned().unwrap_or_default();
+    let mut enforcing_rules = modes.enforcing;
+    enforcing_rules.retain(|rule| !modes.paused_rules.contains(rule));
+
     GatewayWorker {
         live: is_live(&seen),
         silent_s: seen.silence().as_secs(),
@@ -57,6 +70,10 @@ fn describe_worker(seen: GatewaySeen) -> GatewayWorker {
         filter_version: seen.filter_version,
         configuration_hash: seen.configuration_hash,
         executions_in_flight: seen.executions_in_flight,
+        namespace: seen.namespace,
+        observing_rules: modes.observing,
+        enforcing_rules,
+        finishes_observing: seen.revision.finishes_observing,
     }
 }
 
@@ -185,7 +202,7 @@ const fn can_follow(start_s: u64, calls: &WorkerActivity) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use latchkey_state::endpoint::RuleModes;
+    use latchkey_state::endpoint::{RevisionState, RuleModes};
 
     use super::*;
 
@@ -210,8 +227,9 @@ mod tests {
                 namespace: String::new(),
                 rules: Some(Arc::new(RuleModes {
                     enforcing: vec![rule.to_owned()],
-                    observing: Vec::new(),
+                    ..RuleModes::default()
                 })),
+                revision: RevisionState::default(),
                 executions_in_flight: 0,
                 last_seen: instant(end_s),
                 first_seen: instant(start_s),

@@ -5,8 +5,22 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+/// The longest silence of a running worker. It calls at least every 10 s, and servers tell each
+/// other within 3 s.
+pub const WORKER_SILENCE_MAX_S: u64 = 14;
+
+/// Which gateways are listed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
+#[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
+pub struct GatewayQuery {
+    /// List those that have called any server in the last 15 minutes. That needs the store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub all_servers: Option<bool>,
+}
+
 /// A worker thread of a gateway.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GatewayWorker {
     /// The gateway's name: Envoy's node id.
@@ -24,6 +38,18 @@ pub struct GatewayWorker {
     pub silent_s: u64,
     /// Whether the worker called in the last minute.
     pub live: bool,
+    /// The namespace of its keys.
+    #[serde(default)]
+    pub namespace: String,
+    /// The names of its rules that only observe.
+    #[serde(default)]
+    pub observing_rules: Vec<String>,
+    /// The names of its rules that enforce, without those whose switch to enforcing is unfinished.
+    #[serde(default)]
+    pub enforcing_rules: Vec<String>,
+    /// Whether requests that its old rules have observed are still running or unreported.
+    #[serde(default)]
+    pub finishes_observing: bool,
 }
 
 /// The gateways that have called this server in the last day.

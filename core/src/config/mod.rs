@@ -8,6 +8,7 @@ mod errors;
 mod foreign_orders;
 mod implied;
 mod matching;
+mod paused;
 mod profile;
 mod raw;
 mod reader;
@@ -18,6 +19,7 @@ mod senders;
 mod shape;
 mod strangers;
 mod validate;
+mod variables;
 
 use latchkey_basics::sort::sort_by;
 use serde::{Deserialize, Serialize};
@@ -27,6 +29,7 @@ pub use implied::Owner;
 pub use matching::{
     Host, KEYED_METHODS, Match, PathMatch, PathRegex, Target, normalized_path, overrides_method,
 };
+pub use paused::Paused;
 pub use profile::Profile;
 pub use rule::{
     AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,
@@ -34,8 +37,11 @@ pub use rule::{
     Rule, RuleMode, StoreRule, UnkeyedRetries, UpstreamKey,
 };
 pub use senders::{Sender, Source};
+pub use variables::{Environment, read_secret, read_token};
 
-pub use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, WAIT_MAX_MS};
+pub use crate::bounds::{
+    EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, PATH_BYTES_MAX, PATHS_MAX, WAIT_MAX_MS,
+};
 pub use crate::http::body_fields::{Charset, Decoding};
 pub use crate::http::part::Part;
 pub use crate::http::syntax::plain_host;
@@ -52,6 +58,15 @@ pub fn checksum(text: &[u8]) -> u64 {
     let digest = crate::key::identity::framed_digest([text]);
     u32::from_be_bytes(digest.first_chunk().copied().unwrap_or_default()).max(1).into()
 }
+
+/// The `root_id` of the filter that stands in while Envoy has no valid file of rules. It refuses all
+/// requests. Its configuration names the variables that it checks when Envoy starts, as in
+/// `SECRET_1 SECRET_2;TOKEN`.
+pub const STAND_IN_ROOT: &str = "latchkey_stand_in";
+
+/// In the `root_id` of a filter whose rules are in a file, this separates the file's name from its
+/// revision, as in `rules-1a2b3c4d@7`.
+pub const REVISION_SIGN: char = '@';
 
 /// The rule name with which an Envoy route's metadata turns guarding off: `{"latchkey": {"rule": "off"}}`.
 pub const NO_RULE: &str = "off";
@@ -81,6 +96,8 @@ pub struct Config {
     pub on_unmatched: OnUnmatched,
     /// Whether first responses have `Idempotent-Replayed: false`.
     pub mark_first_responses: bool,
+    /// What starts no request now.
+    pub paused: Paused,
     /// The first rule that matches applies.
     pub rules: Vec<Rule>,
 }

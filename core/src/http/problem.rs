@@ -167,6 +167,9 @@ kinds! {
     /// Envoy does not hand request bodies to the filter.
     BodyUnavailable: "idempotency-body-unavailable", "body_unavailable",
         "The gateway cannot read request bodies", retryable: false;
+    /// An operator has paused the endpoint, or its rule is about to enforce.
+    Paused: "idempotency-paused", "paused",
+        "This operation is paused", retryable: true;
 }
 
 /// An error response.

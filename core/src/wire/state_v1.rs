@@ -69,6 +69,20 @@ pub struct Gateway {
     pub enforcing_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "13")]
     pub observing_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What its configuration pauses. Only the calls with the names of rules have these.
+    #[prost(string, repeated, tag = "14")]
+    pub paused_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "15")]
+    pub paused_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Rises when the worker gets new rules from a file. Its old rules can go on calling for a while.
+    #[prost(uint32, tag = "16")]
+    pub generation: u32,
+    /// Whether the filter has rejected the latest rules in that file.
+    #[prost(bool, tag = "17")]
+    pub has_rejected_rules: bool,
+    /// Whether requests that its old rules have observed are still running or unreported.
+    #[prost(bool, tag = "18")]
+    pub finishes_observing: bool,
 }
 /// A gateway's report of observe-mode requests, refused webhooks and statistics. It has its own
 /// call, so that no claim waits for it.

@@ -78,6 +78,7 @@ results! {
     RuleChanged: "idempotency-rule-changed" = 85,
     BodyUnavailable: "idempotency-body-unavailable" = 86,
     MayHavePaid: "idempotency-may-have-paid" = 87,
+    Paused: "idempotency-paused" = 109,
 }
 
 impl RequestResult {

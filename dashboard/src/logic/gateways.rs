@@ -65,6 +65,7 @@ pub(crate) mod tests {
             executions_in_flight: 2,
             silent_s: 0,
             live,
+            ..GatewayWorker::default()
         };
         let workers = vec![worker("a", "x", true), worker("b", "y", true), worker("c", "z", false)];
         let sums = fleet(&GatewayList { workers, rules: Vec::new() });

@@ -34,6 +34,22 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
         retention(&[old])
     );
 
+    if let Handling::Rule(to) = moved.to {
+        let new = &report.new.config.rules[to];
+        // A rule that is paused for its switch to enforce has not guarded these requests yet.
+        let was_paused = report.old.config.paused.rules.contains(&old.name);
+        match new.mode {
+            RuleMode::Enforce if was_paused || old.mode == RuleMode::Observe => {
+                report.found.enforced.extend([old.name.clone(), new.name.clone()]);
+            }
+            RuleMode::Observe if was_paused => {
+                report.found.abandoned.insert(old.name.clone());
+                return;
+            }
+            RuleMode::Enforce | RuleMode::Observe => {}
+        }
+    }
+
     let mut change = RuleChange { old, moved, keys, report };
     let keep = "keep a rule for these requests until their keys expire";
     match moved.to {
@@ -91,8 +107,8 @@ impl RuleChange<'_, '_> {
             (RuleMode::Observe, RuleMode::Observe) => {}
             (RuleMode::Observe, RuleMode::Enforce) => {
                 let what = "retries of observed requests get 409. The rule now enforces";
-                let instead = "switch all gateways quickly, and keep `namespace`, `client` and \
-                               `key` in this step";
+                let instead = "switch with `latchkey apply`, or else all gateways quickly. Keep \
+                               `namespace`, `client` and `key` in this step";
                 self.add(Lint::EnforcedNow, &mode, what, instead);
             }
             (RuleMode::Enforce, RuleMode::Observe) => {

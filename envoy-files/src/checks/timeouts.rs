@@ -162,10 +162,10 @@ fn check_outer(case: &Case<'_>, found: &mut Findings) {
         format!("{last}: {}", seconds(longest.saturating_add(MARGIN_MS)))
     };
 
-    let bounds = ["request_timeout", "stream_idle_timeout"];
-    if bounds.iter().all(|field| manager.milliseconds(field).unwrap_or_default() == 0) {
-        let field = "stream_idle_timeout";
-        let what = "neither request_timeout nor stream_idle_timeout is set";
+    let field = "stream_idle_timeout";
+    let has_request_timeout = manager.milliseconds("request_timeout").is_some_and(|ms| ms != 0);
+    if manager.milliseconds(field) == Some(0) && !has_request_timeout {
+        let what = "stream_idle_timeout is off, and there is no request_timeout";
         let place = case.place(&manager.path_of(field));
         found.add(Lint::OuterTimeoutMissing, place, what, instead(field));
     }

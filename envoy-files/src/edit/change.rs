@@ -16,6 +16,8 @@ pub(crate) struct Change {
     /// A comment to write above new content, without `#`. It is left out in JSON, and in lists or
     /// maps in brackets.
     pub(crate) comment: Option<String>,
+    /// Whether short lists and maps in new content go on one line, in brackets.
+    pub(crate) is_compact: bool,
 }
 
 /// What happens at a path.
@@ -32,21 +34,35 @@ pub(crate) enum Action {
 
 impl Change {
     pub(crate) fn set(path: impl Into<String>, value: impl Into<Value>) -> Self {
-        Self { path: path.into(), action: Action::Set(value.into()), comment: None }
+        Self {
+            path: path.into(),
+            action: Action::Set(value.into()),
+            comment: None,
+            is_compact: false,
+        }
     }
 
     /// Items that are inserted at one place keep the order of their changes.
     pub(crate) fn insert(list: impl Into<String>, before: usize, item: Value) -> Self {
         let action = Action::Insert { before: Some(before), item };
-        Self { path: list.into(), action, comment: None }
+        Self { path: list.into(), action, comment: None, is_compact: false }
     }
 
     pub(crate) fn append(list: impl Into<String>, item: Value) -> Self {
-        Self { path: list.into(), action: Action::Insert { before: None, item }, comment: None }
+        Self {
+            path: list.into(),
+            action: Action::Insert { before: None, item },
+            comment: None,
+            is_compact: false,
+        }
     }
 
     pub(crate) fn remove(path: impl Into<String>) -> Self {
-        Self { path: path.into(), action: Action::Remove, comment: None }
+        Self { path: path.into(), action: Action::Remove, comment: None, is_compact: false }
+    }
+
+    pub(crate) fn compact(self) -> Self {
+        Self { is_compact: true, ..self }
     }
 
     pub(crate) fn with_comment(self, comment: impl Into<String>) -> Self {

@@ -16,6 +16,8 @@ pub(super) struct Draft {
     pub(super) content: Content,
     /// A comment to write above it, if it is new.
     pub(super) comment: Option<String>,
+    /// Whether it goes on one line, if it is new and short.
+    pub(super) is_compact: bool,
     /// For an item of a list, its index before any change. `None` for a new item.
     pub(super) origin: Option<usize>,
 }
@@ -43,7 +45,7 @@ impl Draft {
         } else {
             Content::Scalar(value.clone())
         };
-        Self { content, comment: None, origin: None }
+        Self { content, comment: None, is_compact: false, origin: None }
     }
 
     pub(super) fn value(&self) -> Value {
@@ -126,6 +128,7 @@ impl Draft {
             Action::Set(value) => {
                 self.assign(value);
                 self.comment.clone_from(&change.comment);
+                self.set_compact(change.is_compact);
             }
             Action::Insert { before, item } => {
                 if self.is_null() {
@@ -135,12 +138,26 @@ impl Draft {
                 let next = before.and_then(|index| {
                     items.iter().position(|item| item.origin.is_some_and(|origin| origin >= index))
                 });
-                let item = Self { comment: change.comment.clone(), ..Self::new(item) };
+                let mut item = Self { comment: change.comment.clone(), ..Self::new(item) };
+                item.set_compact(change.is_compact);
+                // A later change can add a field with a comment, for which brackets have no room.
+                item.is_compact = false;
                 items.insert(next.unwrap_or(items.len()), item);
             }
             Action::Remove => return Err("cannot remove the whole document"),
         }
         Ok(())
+    }
+
+    fn set_compact(&mut self, is_compact: bool) {
+        self.is_compact = is_compact;
+        match &mut self.content {
+            Content::Scalar(_) => {}
+            Content::List(items) => items.iter_mut().for_each(|it| it.set_compact(is_compact)),
+            Content::Map(fields) => {
+                fields.iter_mut().for_each(|(_, it)| it.set_compact(is_compact))
+            }
+        }
     }
 
     /// Changes this draft into `value`. List items that stay keep their origin, and so their text.

@@ -19,6 +19,9 @@ pub(super) const DASH_WIDTH: usize = "- ".len();
 /// The spaces for one level of YAML, if the document has no indented map to copy them from.
 const DEFAULT_STEP: usize = 2;
 
+/// How many columns a compact list or map may take, with its indentation but without its name.
+const COMPACT_WIDTH_MAX: usize = 120;
+
 /// How a document is written.
 pub(super) struct Style {
     pub(super) newline: &'static str,
@@ -85,6 +88,12 @@ impl Style {
         }
         if draft.members().is_empty() {
             return format!(" {}", self.flow_value(draft, None));
+        }
+        if draft.is_compact {
+            let line = self.flow_value(draft, None);
+            if column + line.len() <= COMPACT_WIDTH_MAX && !line.contains("\\n") {
+                return format!(" {line}");
+            }
         }
         if after_dash {
             return format!(" {}", self.block_members(draft, column + DASH_WIDTH));

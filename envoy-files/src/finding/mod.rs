@@ -76,6 +76,10 @@ pub struct Findings {
     pub(crate) keeps_keys: bool,
     /// What decides clients' names too, but the comparison could not see.
     pub(crate) not_compared: BTreeSet<String>,
+    /// The old and the new names of the rules under which observed requests are now enforced.
+    pub(crate) enforced: BTreeSet<String>,
+    /// The rules that were paused for their switch to enforce, and now observe again.
+    pub(crate) abandoned: BTreeSet<String>,
     pub(crate) routes: RouteList,
 }
 
@@ -128,6 +132,13 @@ impl Findings {
                 Some(twin) => twin.is_after_switch &= finding.is_after_switch,
                 None => self.all.push(finding),
             }
+        }
+    }
+
+    /// Gives each finding the place that it has in another version of its file.
+    pub(crate) fn relocate(&mut self, new_place: impl Fn(&Place) -> Place) {
+        for Finding { place, .. } in &mut self.all {
+            *place = new_place(place);
         }
     }
 

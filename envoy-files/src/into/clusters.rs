@@ -26,23 +26,23 @@ const OLDER_OPTIONS: [&str; 5] = [
     "upstream_http_protocol_options",
 ];
 
-/// Plans the edits to the clusters of one rule's routes (its `reach`). `is_direct` says that the
-/// filter calls these clusters itself, and not through an internal listener.
-pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan: &mut Plan) {
-    let cluster = |name| target.gateway.cluster(name);
-    for service in reach.routes.iter().flat_map(|route| target.gateway.clusters_of(route)) {
-        close_idle_connections(service, plan);
-    }
-    if is_direct {
-        for service in reach.all().flat_map(Route::clusters).filter_map(cluster) {
-            remove_internal_mark(service, plan);
-        }
+/// Prepares the clusters of one rule's routes (its `reach`) for calls by the filter itself.
+pub(super) fn prepare_direct_calls(target: &Target<'_>, reach: &Reach<'_>, plan: &mut Plan) {
+    let names = reach.all().flat_map(Route::clusters);
+    for service in names.filter_map(|name| target.gateway.cluster(name)) {
+        remove_internal_mark(service, plan);
     }
 }
 
-/// Makes Envoy close idle connections before the service does. If the service closed a connection
-/// just as a payment is sent, that payment's outcome would be unknown.
-fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
+/// Makes Envoy close idle connections before the rule's services do. If a service closed a
+/// connection just as a payment is sent, that payment's outcome would be unknown.
+pub(super) fn close_idle_connections(target: &Target<'_>, reach: &Reach<'_>, plan: &mut Plan) {
+    for service in reach.routes.iter().flat_map(|route| target.gateway.clusters_of(route)) {
+        set_idle_timeout(service, plan);
+    }
+}
+
+fn set_idle_timeout(cluster: &Node<'_>, plan: &mut Plan) {
     let has_older = OLDER_OPTIONS.iter().any(|field| cluster.get(field).is_some());
     let options = http_options(cluster).or_else(|| has_older.then(|| cluster.clone()));
     let is_http2_or_3 = protocol(cluster, HTTP_2).or_else(|| protocol(cluster, HTTP_3)).is_some();

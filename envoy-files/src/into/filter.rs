@@ -271,7 +271,7 @@ fn new_filter(target: &Target<'_>) -> Value {
     })
 }
 
-fn configuration(rules: &Document) -> Value {
+pub(super) fn configuration(rules: &Document) -> Value {
     let text = format!("{}\n", rules.text.trim());
     json!({ "@type": "type.googleapis.com/google.protobuf.StringValue", "value": text })
 }

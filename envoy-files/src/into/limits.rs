@@ -38,16 +38,9 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
         }
     }
 
-    // If the filter fails, only a timeout ends the requests that it holds. So write
-    // `stream_idle_timeout` down if there is no `request_timeout`, or if Envoy's default would end
-    // a client's wait.
-    let is_bounded = manager.node.milliseconds("request_timeout").is_some_and(|ms| ms != 0);
-    if manager.node.get(STREAM_IDLE).is_none() && (!is_bounded || wait_ms >= STREAM_IDLE_DEFAULT_MS)
-    {
-        let timeout = seconds(STREAM_IDLE_DEFAULT_MS.max(wait_ms + MARGIN_MS));
-        if wait_ms + MARGIN_MS > STREAM_IDLE_DEFAULT_MS {
-            plan.note_limit(STREAM_IDLE, seconds(STREAM_IDLE_DEFAULT_MS), &timeout);
-        }
+    if manager.node.get(STREAM_IDLE).is_none() && wait_ms >= STREAM_IDLE_DEFAULT_MS {
+        let timeout = seconds(wait_ms + MARGIN_MS);
+        plan.note_limit(STREAM_IDLE, seconds(STREAM_IDLE_DEFAULT_MS), &timeout);
         plan.change(Change::set(manager.node.path_of(STREAM_IDLE), timeout));
     }
 }

@@ -4,15 +4,21 @@
 //! A `Target` is an HTTP connection manager that gets the filter, and a `Guard` is a Latchkey
 //! filter that the file already has.
 
+use std::collections::BTreeSet;
+
 use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::request::IntoRequest;
 use super::{clusters, filters, limits, manager, obstacles, resources, rules};
+use crate::edit::Change;
 use crate::finding::Place;
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
 use crate::read::{Gateway, Guard, Manager, is_generated};
 use crate::source::{Kind, Source};
+
+/// Where a guarded filter chain lists the listeners that stay without Latchkey.
+const LEFT_OUT: &str = "metadata.filter_metadata.latchkey.left_out";
 
 /// Returns all edits for the request, or the reasons to refuse it.
 ///
@@ -37,8 +43,15 @@ pub(super) fn plan<'a>(
         }
     }
 
+    let others = unguarded_listeners(&targets, &guards);
     if request.listener.is_none() {
-        warn_of_other_listeners(&targets, &mut plan);
+        warn_of(&others, &mut plan);
+    }
+    note_left_out(&targets, &guards, &others, &mut plan);
+    plan.unguarded_listeners = others.iter().map(Target::listener).collect();
+    plan.unguarded_listeners.dedup();
+    for added in targets.iter().filter(|target| target.guard.is_none() && !guards.is_empty()) {
+        plan.explain(format!("Latchkey now guards {} too.", added.listener()));
     }
 
     plan.has_several_chains = targets.len() > 1;
@@ -65,29 +78,64 @@ pub(super) fn plan<'a>(
     Ok(plan)
 }
 
-/// Names each listener that routes a rule's requests, but gets no filter. It may have been left out
-/// on purpose, or may be newer than the last run.
-fn warn_of_other_listeners(targets: &[Target<'_>], plan: &mut Plan) {
-    let Some(first) = targets.first() else { return };
+/// The managers that route a rule's requests, but get no filter.
+fn unguarded_listeners<'a>(targets: &[Target<'a>], guards: &[Guard<'a>]) -> Vec<Target<'a>> {
+    let Some(first) = targets.first() else { return Vec::new() };
+    let guarded = targets.iter().map(|it| it.manager).chain(guards.iter().map(|it| it.manager));
+
+    let mut unguarded = Vec::new();
     for manager in &first.gateway.managers {
-        let is_target = targets.iter().any(|target| std::ptr::eq(target.manager, manager));
-        if is_target || manager.listener.get("internal_listener").is_some() {
+        let is_guarded = guarded.clone().any(|other| std::ptr::eq(other, manager));
+        if is_guarded || manager.listener.get("internal_listener").is_some() {
             continue;
         }
 
         let (rules, config) = (first.rules.clone(), first.config.clone());
         let other = Target { manager, guard: None, rules, config, ..*first };
         if is_reached(&other) {
-            let remedy = match manager.listener_name() {
-                "" => "give it a `name`, and run this once with `--listener NAME`".to_owned(),
-                name => format!("run this once with `--listener {name}`"),
-            };
-            plan.warnings.insert(format!(
-                "warning: {} has no Latchkey, so retries through it run again. To guard it, \
-                 {remedy}.",
-                other.listener()
-            ));
+            unguarded.push(other);
         }
+    }
+    unguarded
+}
+
+fn warn_of(unguarded: &[Target<'_>], plan: &mut Plan) {
+    for other in unguarded {
+        let remedy = match other.manager.listener_name() {
+            "" => "give it a `name`, and run this again".to_owned(),
+            name => format!("run this once with `--listener {name}`"),
+        };
+        plan.warnings.insert(format!(
+            "warning: {} has no Latchkey, so retries through it run again. To guard it, {remedy}.",
+            other.listener()
+        ));
+    }
+}
+
+/// Notes in the file which listeners the user has left out, so that a later run can tell them from
+/// new ones.
+fn note_left_out(
+    targets: &[Target<'_>],
+    guards: &[Guard<'_>],
+    unguarded: &[Target<'_>],
+    plan: &mut Plan,
+) {
+    let names: BTreeSet<String> = unguarded.iter().map(|other| label(other.manager)).collect();
+    let of_guards = guards.iter().map(|guard| &guard.manager.chain);
+    for chain in targets.iter().map(|target| &target.manager.chain).chain(of_guards) {
+        if names.is_empty() {
+            plan.changes.extend(chain.at(LEFT_OUT).map(|list| Change::remove(list.path())));
+        } else {
+            plan.change(Change::set(chain.path_of(LEFT_OUT), Vec::from_iter(names.clone())));
+        }
+    }
+}
+
+/// The name of a manager's listener, or else its address.
+fn label(manager: &Manager<'_>) -> String {
+    match (manager.listener_name(), manager.listener.get("address")) {
+        ("", Some(address)) => address.value().to_string(),
+        (name, _) => name.to_owned(),
     }
 }
 
@@ -219,12 +267,17 @@ fn candidates<'a>(
         return Ok(named);
     }
 
-    // A user who has added Latchkey to some listeners has left out the others on purpose.
     let has_latchkey = |manager: &Manager<'_>| {
         guards.iter().any(|guard| guard.manager.listener.path() == manager.listener.path())
     };
+    let is_new = |manager: &Manager<'_>| {
+        let mut left_out = guards.iter().flat_map(|guard| guard.manager.chain.texts(LEFT_OUT));
+        !request.keeps_listeners
+            && manager.listener.get("internal_listener").is_none()
+            && !left_out.any(|other| other == label(manager))
+    };
     if !guards.is_empty() {
-        return Ok(own.filter(|manager| has_latchkey(manager)).collect());
+        return Ok(own.filter(|manager| has_latchkey(manager) || is_new(manager)).collect());
     }
 
     // Requests reach an internal listener through another one, which gets Latchkey.

@@ -24,7 +24,7 @@ use crate::execution::{Side, change_by_connection, condition_on_connection};
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::{Guard, Route, has_tls};
+use crate::read::{CARRIERS_BEFORE, Guard, Route, has_tls};
 use crate::rules::{execute_cluster, fit_waits_to_timeouts};
 
 /// The value of a route's `timeout` that turns it off.
@@ -69,7 +69,13 @@ pub(super) fn plan(
     let all = &target.config.rules;
     let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
     let modes = choose_all(target, &reaches, request, plan);
-    let listener = listener(target, &modes, &reaches, kept, plan)?;
+    // A running Envoy keeps its internal listener, also if no rule calls it any more.
+    let has_carrier = target.manager.filters.iter().any(|it| CARRIERS_BEFORE.contains(&it.name()));
+    let listener = if modes.contains(&Mode::Inner) || (request.is_live && has_carrier) {
+        Some(listener(target, &modes, &reaches, kept, plan)?)
+    } else {
+        None
+    };
     // Without a listener, no rule has the mode that needs its name.
     let listener_name = listener.as_ref().map(|listener| listener.name.clone()).unwrap_or_default();
 
@@ -86,13 +92,20 @@ pub(super) fn plan(
             changes.push(Change::set(format!("rules[{index}].client.jwt_payload"), payload));
         }
         cors::plan(target, rule, reach, plan);
-        clusters::plan(target, reach, *mode == Mode::Direct, plan);
+        if !request.is_live {
+            clusters::close_idle_connections(target, reach, plan);
+        }
+        if *mode == Mode::Direct {
+            clusters::prepare_direct_calls(target, reach, plan);
+        }
     }
     explain_unknown_filters(target, plan);
 
     let rules = final_rules(target, changes, plan)?;
     let config = rules.config()?;
-    limits::plan(target, &config, &reaches, plan);
+    if !request.is_live {
+        limits::plan(target, &config, &reaches, plan);
+    }
     replies::plan(target, plan);
     header::plan(target, request, plan);
 
@@ -325,7 +338,9 @@ fn plan_rules_only(
     let config = rules.config()?;
     // Envoy must not cut off a wait that we have raised.
     let mut new_and_old = config.rules.iter().zip(&target.config.rules);
-    if new_and_old.any(|(new, old)| new.on_conflict.wait_ms > old.on_conflict.wait_ms) {
+    if !request.is_live
+        && new_and_old.any(|(new, old)| new.on_conflict.wait_ms > old.on_conflict.wait_ms)
+    {
         limits::plan(target, &config, &[], plan);
     }
 
@@ -399,46 +414,31 @@ fn has_same_table(target: &Target<'_>, planned: &InternalListener) -> bool {
     }
 }
 
-/// The manager's internal listener, if a rule needs one. Static managers with the same routes share
-/// one, so that they can also go on sharing their filters through an anchor.
+/// The manager's internal listener, for the rules in [`Mode::Inner`]. Static managers with the same
+/// routes share one, so that they can also go on sharing their filters through an anchor.
 fn listener(
     target: &Target<'_>,
     modes: &[Mode],
     reaches: &[Reach<'_>],
     kept: &[String],
     plan: &Plan,
-) -> Result<Option<Listener>, InputError> {
+) -> Result<Listener, InputError> {
+    let inner = modes.iter().zip(reaches).filter(|(mode, _)| matches!(mode, Mode::Inner));
+    let reaches: Vec<&Reach<'_>> = inner.map(|(_, reach)| reach).collect();
+
     let can_share = |other: &&InternalListener| {
         other.discovered_in.is_none()
             && target.discovered_in().is_none()
             && has_same_table(target, other)
     };
     for other in plan.inner.iter().filter(can_share) {
-        let listener = generate(target, &other.name, modes, reaches)?;
-        if listener
-            .as_ref()
-            .is_some_and(|own| own.value == other.value && own.cluster == other.cluster)
-        {
+        let listener = Listener::generate(target, &other.name, &reaches)?;
+        if listener.value == other.value && listener.cluster == other.cluster {
             return Ok(listener);
         }
     }
 
-    generate(target, &inner::name(target, kept, plan), modes, reaches)
-}
-
-/// The internal listener `name` for the rules in [`Mode::Inner`]. `None` if there are none.
-fn generate(
-    target: &Target<'_>,
-    name: &str,
-    modes: &[Mode],
-    reaches: &[Reach<'_>],
-) -> Result<Option<Listener>, InputError> {
-    let inner = modes.iter().zip(reaches).filter(|(mode, _)| matches!(mode, Mode::Inner));
-    let reaches: Vec<&Reach<'_>> = inner.map(|(_, reach)| reach).collect();
-    if reaches.is_empty() {
-        return Ok(None);
-    }
-    Listener::generate(target, name, &reaches).map(Some)
+    Listener::generate(target, &inner::name(target, kept, plan), &reaches)
 }
 
 /// The rule's `execute`, with the timeouts that the user has `written`.

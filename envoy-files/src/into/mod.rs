@@ -13,7 +13,8 @@
 //! 3. `clusters`, `cors`, `filter`, `header`, `jwt`, `limits`, `replies` and `resources` each plan
 //!    one part.
 //! 4. `manager` plans a connection manager, and `listeners` the whole file.
-//! 5. `fit/` makes the changes and judges the result. `remove` and `findings/` build on it.
+//! 5. `fit/` makes the changes and judges the result, also for `--remove`. `findings/` builds on it.
+//! 6. `live/` moves our filters into files of their own, and changes the rules in those.
 
 mod clusters;
 mod cors;
@@ -27,18 +28,18 @@ mod inner;
 mod jwt;
 mod limits;
 mod listeners;
+mod live;
 mod manager;
 mod obstacles;
 mod plan;
 mod reach;
-mod remove;
 mod replies;
 mod request;
 mod resources;
 mod rules;
 
 pub(crate) use findings::{RulesCopy, check, compare_rules, has_exact_copy, rules_outdated};
-pub use fit::into;
-pub use remove::remove;
+pub use fit::{into, remove};
+pub use live::{Installed, NewRules, RulesFile, Split, folder_of, split};
 pub use request::{Fitted, IntoError, IntoRequest, Removed};
 pub(crate) use rules::inherited::note_inherited;

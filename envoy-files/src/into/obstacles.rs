@@ -215,7 +215,7 @@ pub(super) fn of_chance(reach: &Reach<'_>) -> Vec<Obstacle> {
                    without `runtime_fraction`";
     for route in reach.all() {
         if let Some(chance) = route.node.at(CHANCE)
-            && has_unlike_alternative(route, reach)
+            && has_unlike_alternative(route)
         {
             all.push(Obstacle::new(&chance, what).or_else(way_out));
         }
@@ -224,13 +224,21 @@ pub(super) fn of_chance(reach: &Reach<'_>) -> Vec<Obstacle> {
 }
 
 /// Whether a request that just misses `route` can take a later one with other settings of filters.
-fn has_unlike_alternative(route: &Route<'_>, reach: &Reach<'_>) -> bool {
+fn has_unlike_alternative(route: &Route<'_>) -> bool {
     let settings = |of: &Node<'_>| of.get("typed_per_filter_config").map(|it| it.value().clone());
-    let is_reached = |node: &&Node<'_>| reach.all().any(|other| other.node.path() == node.path());
+    // A pattern may match any path, as an empty prefix does.
+    let start = |of: &Node<'_>| {
+        let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];
+        fields.iter().find_map(|field| of.text(field)).unwrap_or_default().to_ascii_lowercase()
+    };
 
+    let own = start(&route.node);
     let siblings = route.host.items("routes");
-    let after = siblings.iter().skip_while(|other| other.path() != route.node.path()).skip(1);
-    for later in after.filter(is_reached) {
+    for later in siblings.iter().skip_while(|other| other.path() != route.node.path()).skip(1) {
+        let other = start(later);
+        if !own.starts_with(&other) && !other.starts_with(&own) {
+            continue;
+        }
         if settings(later) != settings(&route.node) {
             return true;
         }

@@ -54,6 +54,8 @@ pub(super) struct Plan {
     pub(super) other_way_out: &'static str,
     /// Whether Latchkey goes into several filter chains.
     pub(super) has_several_chains: bool,
+    /// The listeners that route a rule's requests but get no filter, as a sentence names them.
+    pub(super) unguarded_listeners: Vec<String>,
     /// The internal listeners of the new file.
     pub(super) inner: Vec<InternalListener>,
     /// The clusters of the state endpoint in the new file.
@@ -143,7 +145,7 @@ impl Plan {
             planned.path == change.path && matches!(planned.action, Action::Set(_))
         };
         if !self.changes.iter().any(is_same) {
-            self.changes.push(change);
+            self.changes.push(change.compact());
         }
     }
 

@@ -46,9 +46,19 @@ pub struct IntoRequest {
     pub removed_rules: Vec<String>,
     /// Whether new rules may leave out requests that the old ones guard.
     pub may_stop_guarding: bool,
+    /// Whether listeners without Latchkey stay without it, if another one has it.
+    pub keeps_listeners: bool,
+    /// Whether Envoy goes on running. The plan then leaves out what the rules can do without, such
+    /// as higher limits.
+    pub is_live: bool,
 }
 
 impl IntoRequest {
+    /// A request that adds Latchkey to no further listener.
+    pub(super) fn for_same_listeners(rules: Option<Document>) -> Self {
+        Self { rules, keeps_listeners: true, ..Self::default() }
+    }
+
     /// The `mode` that a flag gives all rules.
     pub(super) const fn mode(&self) -> Option<&'static str> {
         match (self.observe, self.enforce) {

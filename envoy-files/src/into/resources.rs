@@ -269,6 +269,12 @@ fn update_state_cluster(
         for field in ["type", "load_assignment"] {
             plan.change(Change::set(old.path_of(field), new[field].clone()));
         }
+        // Several servers need health checks.
+        for (field, value) in new.as_object().into_iter().flatten() {
+            if old.get(field).is_none() {
+                plan.change(Change::set(old.path_of(field), value.clone()));
+            }
+        }
     }
 
     if let Some(family) = new.get(FAMILY)

@@ -10,11 +10,14 @@
 //! quotes.
 
 mod documents;
+mod filter_files;
 mod kind;
 mod neighbours;
 mod statistics;
 
 use self::documents::{Contents, Part};
+pub use self::filter_files::FOLDER;
+pub(crate) use self::filter_files::{Stub, filters_by_file};
 pub(crate) use self::kind::Kind;
 pub use self::neighbours::read_resources;
 pub(crate) use self::statistics::{STATE_REACHED_AT, Statistics};
@@ -31,6 +34,8 @@ pub(crate) struct Source {
     /// The bootstrap comes first.
     parts: Vec<FilePart>,
     pub(crate) yaml: Yaml,
+    /// The filters whose settings are in files of their own.
+    pub(crate) stubs: Vec<Stub>,
     /// Only if it was read from a running Envoy.
     pub(crate) statistics: Option<Statistics>,
 }
@@ -53,7 +58,8 @@ impl Source {
     /// Takes the whole document for a bootstrap, without checking that it is Envoy's.
     pub(crate) fn whole(envoy: &Document) -> Result<Self, InputError> {
         let parts = vec![FilePart { file: 0, part: Part::whole(envoy, Kind::Bootstrap) }];
-        Ok(Self { files: vec![envoy.clone()], parts, yaml: envoy.yaml()?, statistics: None })
+        let files = vec![envoy.clone()];
+        Ok(Self { files, parts, yaml: envoy.yaml()?, stubs: Vec::new(), statistics: None })
     }
 
     fn of_files(files: Vec<Document>) -> Result<Self, InputError> {
@@ -79,8 +85,9 @@ impl Source {
         }
 
         let names = parts.iter().map(|FilePart { part, .. }| part.document.name.clone());
-        let yaml = Yaml::join(names.zip(yamls));
-        Ok(Self { files, parts, yaml, statistics: None })
+        let mut yaml = Yaml::join(names.zip(yamls));
+        let stubs = filter_files::fill_in(&mut yaml.value);
+        Ok(Self { files, parts, yaml, stubs, statistics: None })
     }
 
     /// The file that the user has named.

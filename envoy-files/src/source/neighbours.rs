@@ -1,8 +1,8 @@
-//! Finds the files from which a bootstrap loads its listeners, clusters and routes.
+//! Finds the files from which a bootstrap loads its listeners, clusters, routes and our filters.
 
 use std::path::{Component, Path, PathBuf};
 
-use super::{Kind, Source, Statistics};
+use super::{FOLDER, Kind, Source, Statistics};
 use crate::input::{Document, InputError};
 use crate::node::Node;
 use crate::read::Gateway;
@@ -53,13 +53,21 @@ pub fn read_resources(
     }
 
     // The listeners name the files with their routes.
-    for loaded in missing_routes(&Source::new(envoy, &read(&paths)?)?) {
+    let source = Source::new(envoy, &read(&paths)?)?;
+    for loaded in missing_routes(&source) {
         // A template that nobody has named is no error. Its routes are only not judged.
         let is_readable = |path: &PathBuf| {
             Document::read(path).is_ok_and(|routes| Source::new(envoy, &[routes]).is_ok())
         };
         let found = next_to(file, &loaded).filter(is_readable);
         paths.extend(found.filter(|path| !paths.contains(path)));
+    }
+
+    for stub in source.stubs.iter().filter(|stub| stub.settings.is_none()) {
+        let path = file.with_file_name(FOLDER).join(&stub.name);
+        if file.is_file() && path.is_file() && !paths.contains(&path) {
+            paths.push(path);
+        }
     }
 
     let documents = read(&paths)?;
@@ -85,6 +93,7 @@ impl Source {
         // A dump can be large, so we do not read it again without need.
         let loads_files = source.kind() == Kind::Bootstrap
             && (Node::root(&source.yaml.value).get("dynamic_resources").is_some()
+                || !source.stubs.is_empty()
                 || !missing_routes(&source).is_empty());
         if named.is_empty() && !loads_files {
             return Ok(source);

@@ -80,9 +80,11 @@ pub(crate) fn state_cluster(
     more: &[Endpoint],
     tls: Option<&str>,
 ) -> Result<Value, InputError> {
-    let mut cluster = part("state-health", &json!({}))?;
-    cluster["name"] = name.into();
     let servers = || [state].into_iter().chain(more);
+    // Health checks choose among servers, and one address leaves no choice.
+    let has_choice = state.is_name() || !more.is_empty();
+    let mut cluster = if has_choice { part("state-health", &json!({}))? } else { json!({}) };
+    cluster["name"] = name.into();
 
     cluster["type"] = "STATIC".into();
     if servers().any(Endpoint::is_name) {

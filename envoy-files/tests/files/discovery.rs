@@ -239,18 +239,22 @@ fn a_copy_in_the_bootstrap_moves_to_its_original_with_a_restart() {
 }
 
 #[test]
-fn each_run_names_a_listener_that_was_added_without_latchkey() {
-    let mut new = fitted(&envoy(), &with_rules(RULES));
-    assert_eq!(run(&new, &with_rules(RULES)).unwrap().warnings, [""; 0]);
-
+fn a_second_run_guards_a_new_listener_unless_the_user_has_left_it_out() {
+    let mut old = fitted(&envoy(), &with_rules(RULES));
     let mut later = envoy().listener(0).take();
     later["name"] = "secure".into();
-    new.at("static_resources.listeners").as_array_mut().unwrap().push(later);
-    let warnings = run(&new, &with_rules(RULES)).unwrap().warnings;
-    assert!(warnings.join(" ").contains("`--listener secure`"), "{warnings:?}");
+    old.at("static_resources.listeners").as_array_mut().unwrap().push(later);
+    let filters = |text: &str| text.matches("\"vm_id\"").count();
 
-    let named = IntoRequest { listener: Some("secure".to_owned()), ..with_rules(RULES) };
-    assert_eq!(run(&fitted(&new, &named), &with_rules(RULES)).unwrap().warnings, [""; 0]);
+    let both = run(&old, &with_rules(RULES)).unwrap();
+    assert_eq!((filters(&both.text), both.warnings), (2, Vec::new()));
+
+    let only = |name: &str| IntoRequest { listener: Some(name.to_owned()), ..with_rules(RULES) };
+    let half = Bootstrap(serde_json::from_str(&run(&old, &only("edge")).unwrap().text).unwrap());
+    let again = run(&half, &with_rules(RULES)).unwrap();
+    assert_eq!(filters(&again.text), 1);
+    assert!(again.warnings.join(" ").contains("`--listener secure`"), "{:?}", again.warnings);
+    assert_eq!(run(&fitted(&half, &only("secure")), &with_rules(RULES)).unwrap().warnings, [""; 0]);
 }
 
 /// The `/config_dump` of an Envoy whose control plane serves everything.

@@ -1,6 +1,6 @@
 //! After `--into`, Envoy's logs and health checks still work.
 
-use latchkey_envoy_files::IntoRequest;
+use latchkey_envoy_files::{Endpoint, IntoRequest};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, http_options};
@@ -105,7 +105,17 @@ fn every_health_check_gets_a_jitter_also_while_observing() {
     expected[0]["initial_jitter"] = json!("0.01s");
     expected[1]["initialJitter"] = json!("0.01s");
     assert_eq!(new.at("static_resources.clusters.1.health_checks"), &expected);
-    assert_eq!(new.at("static_resources.clusters.2.health_checks.0.initial_jitter"), "0.01s");
+}
+
+#[test]
+fn the_cluster_of_servers_gets_health_checks_with_its_second_server() {
+    let mut one = fitted(&envoy(), &with_rules(RULES));
+    assert!(one.0["static_resources"]["clusters"][1].get("health_checks").is_none());
+
+    let server = |host: &str| Endpoint { host: host.to_owned(), port: 7070 };
+    let (state, more_servers) = (Some(server("127.0.0.1")), vec![server("127.0.0.2")]);
+    one = fitted(&one, &IntoRequest { state, more_servers, ..with_rules(RULES) });
+    assert_eq!(one.at("static_resources.clusters.1.health_checks.0.initial_jitter"), "0.01s");
 }
 
 #[test]

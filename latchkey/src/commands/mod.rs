@@ -17,6 +17,7 @@ pub(crate) mod envoy_config;
 pub(crate) mod explain;
 pub(crate) mod init;
 pub(crate) mod keys;
+pub(crate) mod live;
 pub(crate) mod monitoring;
 pub(crate) mod serve;
 pub(crate) mod settlements;

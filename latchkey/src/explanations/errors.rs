@@ -106,6 +106,11 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
                 "."
             ),
         ),
+        Kind::Paused => (
+            "503",
+            "An operator has [paused the endpoint](applying.md#pause-an-endpoint), or its rule is \
+             about to enforce. This attempt was not sent.",
+        ),
         Kind::RuleUnknown => ("500", "The route names an unknown rule."),
         Kind::RuleMissing => ("403", "No rule matches, and `on_unmatched` is `reject`."),
     }

@@ -190,9 +190,10 @@ impl Execution {
 /// What a client gets if no server answers its `claim`. `None` if its request passes unguarded, as
 /// under `on_state_failure: pass`.
 pub(super) fn state_failure(rule: &Rule, claim: &Claim) -> Option<HttpResponse> {
-    // A key that looks like an unfilled template never passes unguarded.
+    // A key that looks like an unfilled template never passes unguarded. Nor does a request that
+    // must not run.
     let is_template = key::template(&claim.subject.key).is_some();
-    let passes = rule.passes_without_state() && !is_template;
+    let passes = rule.passes_without_state() && !is_template && !claim.only_looks;
     (!passes).then(|| state_unavailable(rule))
 }
 

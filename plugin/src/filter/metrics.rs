@@ -43,7 +43,7 @@ pub(super) struct Metrics {
 
 /// One worker's contribution to an Envoy gauge. All workers share the gauge, so each adds only its
 /// own delta.
-struct Gauge {
+pub(super) struct Gauge {
     id: Option<u32>,
     own_part: Cell<i64>,
 }
@@ -123,11 +123,11 @@ impl Metrics {
 }
 
 impl Gauge {
-    fn define(host: &dyn Host, name: &str) -> Self {
+    pub(super) fn define(host: &dyn Host, name: &str) -> Self {
         Self { id: host.define_metric(MetricType::Gauge, name), own_part: Cell::new(0) }
     }
 
-    fn set(&self, host: &dyn Host, own_part: usize) {
+    pub(super) fn set(&self, host: &dyn Host, own_part: usize) {
         let own_part = i64::try_from(own_part).unwrap_or(i64::MAX);
         let change = own_part.saturating_sub(self.own_part.get());
         if change != 0

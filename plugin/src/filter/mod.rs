@@ -13,6 +13,7 @@ mod metrics;
 mod observations;
 mod reply;
 mod results;
+mod revisions;
 mod root;
 mod shared;
 mod stream;

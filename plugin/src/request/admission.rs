@@ -18,7 +18,7 @@ use latchkey_core::request::misses::{Reached, usual_key_header};
 
 use super::choice::{self, BodySoFar, NotChosen, Undecided};
 use super::errors::{key_invalid, key_missing, method_or_path_missing, not_guardable};
-use super::{Headers, Plan, client, masks, observe};
+use super::{Headers, Plan, client, masks, observe, pause};
 
 /// Looks up Envoy's attributes of a request, such as its route's metadata, by attribute path.
 pub trait Attributes {
@@ -84,6 +84,22 @@ pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> 
 /// may need.
 #[must_use]
 pub fn admit_with(
+    config: &Config,
+    headers: Headers,
+    attributes: &dyn Attributes,
+    body: BodySoFar<'_>,
+) -> Admission {
+    let paused = pause::Request::of(config, &headers);
+    let admission = admit_by_rules(config, headers, attributes, body);
+    let Some(paused) = paused else { return admission };
+
+    let decision = paused.decide(config, admission.rule, admission.decision);
+    // A request that does not pass shows no gap in the rules.
+    let unguarded = admission.unguarded.filter(|_| !matches!(decision, Decision::Reject(_)));
+    Admission { rule: admission.rule, decision, unguarded }
+}
+
+fn admit_by_rules(
     config: &Config,
     headers: Headers,
     attributes: &dyn Attributes,
@@ -249,7 +265,7 @@ pub(super) fn make_plan(
     }
 
     let is_attached = rule.execute == Execute::Attached;
-    let plan = Plan { rule: index, client, previous_clients, headers, is_attached };
+    let plan = Plan { rule: index, client, previous_clients, headers, is_attached, pause: None };
     Ok(Decision::Guard(Box::new(plan)))
 }
 

@@ -223,7 +223,7 @@ fn route_rule<'a>(
 }
 
 /// The request's `method`, and those that headers such as `X-HTTP-Method-Override` name.
-fn all_methods<'a>(method: &'a [u8], headers: &'a Headers) -> Vec<&'a [u8]> {
+pub(super) fn all_methods<'a>(method: &'a [u8], headers: &'a Headers) -> Vec<&'a [u8]> {
     let mut methods = vec![method];
     for (name, value) in &headers.0 {
         if overrides_method(name) {

@@ -22,6 +22,7 @@ mod lookup;
 mod masks;
 mod names;
 mod observe;
+mod pause;
 mod plan;
 pub(crate) mod value;
 
@@ -36,6 +37,7 @@ pub use headers::Headers;
 pub(crate) use headers::header_bytes;
 pub use observe::rejected;
 pub(crate) use observe::{ObservedRequest, describe};
+pub(crate) use pause::Pause;
 pub use plan::Plan;
 
 #[cfg(test)]

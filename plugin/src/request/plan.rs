@@ -23,7 +23,7 @@ use latchkey_core::request::redirect::Delivery;
 use super::errors::rule_unknown;
 use super::guarded::{CONTEXT, prepare_send};
 use super::lookup::Lookup;
-use super::{Digests, Guarded, masks};
+use super::{Digests, Guarded, Pause, masks};
 
 /// A request whose idempotency key will be claimed once its body has arrived.
 #[derive(Debug)]
@@ -37,6 +37,7 @@ pub struct Plan {
     pub(super) headers: Vec<(String, String)>,
     /// Whether Envoy's router sends the request, and not the filter.
     pub(crate) is_attached: bool,
+    pub(super) pause: Option<Pause>,
 }
 
 impl Plan {
@@ -79,7 +80,11 @@ impl Plan {
         body: Vec<u8>,
     ) -> Result<Option<Guarded>, Problem> {
         let rule = config.rules.get(self.rule).ok_or_else(rule_unknown)?;
-        let lookup = self.lookup(config, rule, &body, secrets)?;
+        let mut lookup = self.lookup(config, rule, &body, secrets)?;
+        if self.pause == Some(Pause::OfPath) && lookup.names.is_empty() {
+            return Err(Pause::OfPath.problem());
+        }
+        lookup.refusal = lookup.refusal.or_else(|| self.pause.map(Pause::problem));
         Ok(self.into_guarded(rule, lookup, secrets, execution, gateway, body))
     }
 

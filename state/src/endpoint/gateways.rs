@@ -11,6 +11,7 @@ use latchkey_core::time::{DAY_S, MINUTE_S};
 use latchkey_core::wire::TEXT_BYTES_MAX;
 use latchkey_core::wire::state_v1::Gateway;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use super::rule_modes::{Configurations, RuleModes};
 
@@ -54,8 +55,21 @@ struct Worker {
     namespace: String,
     executions_in_flight: u32,
     timeout_ms: u32,
+    revision: RevisionState,
     last_seen: Instant,
     first_seen: Instant,
+}
+
+/// How a worker is doing with its file of rules, which can change while it runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RevisionState {
+    /// Rises with each change. Only the worker's newest rules count.
+    pub generation: u32,
+    /// Whether the filter has rejected the file's latest rules.
+    pub has_rejected_rules: bool,
+    /// Whether requests that its old rules have observed are still running or unreported.
+    pub finishes_observing: bool,
 }
 
 /// An Envoy worker that has called this server.
@@ -76,9 +90,11 @@ pub struct GatewaySeen {
     pub rules: Option<Arc<RuleModes>>,
     /// How many executions the worker had in flight when it last called.
     pub executions_in_flight: u32,
+    /// How the worker is doing with its file of rules.
+    pub revision: RevisionState,
     /// When the worker last called.
     pub last_seen: Instant,
-    /// When the worker first called this server.
+    /// When the worker first called this server with these rules.
     pub first_seen: Instant,
 }
 
@@ -139,6 +155,11 @@ impl Gateways {
             reports_results: _,
             enforcing_rules: enforcing,
             observing_rules: observing,
+            paused_paths,
+            paused_rules,
+            generation,
+            has_rejected_rules,
+            finishes_observing,
         } = gateway;
 
         let text_lengths = [node.len(), filter_version.len(), namespace.len()];
@@ -150,7 +171,7 @@ impl Gateways {
         }
 
         if !enforcing.is_empty() || !observing.is_empty() {
-            let rules = RuleModes { enforcing, observing };
+            let rules = RuleModes { enforcing, observing, paused_paths, paused_rules };
             self.configurations.lock().note(&namespace, &configuration_hash, rules);
         }
 
@@ -160,7 +181,12 @@ impl Gateways {
             drop_least_recent(&mut workers);
         }
 
-        let first_seen = workers.get(&id).map_or(now, |known| known.first_seen);
+        let first_seen = match workers.get(&id) {
+            // Replaced rules go on calling until their last request has ended.
+            Some(known) if known.revision.generation > generation => return,
+            Some(known) if known.revision.generation == generation => known.first_seen,
+            Some(_) | None => now,
+        };
         workers.insert(
             id,
             Worker {
@@ -169,6 +195,7 @@ impl Gateways {
                 namespace,
                 executions_in_flight,
                 timeout_ms,
+                revision: RevisionState { generation, has_rejected_rules, finishes_observing },
                 last_seen: now,
                 first_seen,
             },
@@ -214,6 +241,7 @@ impl Gateways {
             namespace: worker.namespace.clone(),
             rules: self.configurations.lock().get(&worker.namespace, &worker.configuration_hash),
             executions_in_flight: worker.executions_in_flight,
+            revision: worker.revision,
             last_seen: worker.last_seen,
             first_seen: worker.first_seen,
         }
@@ -284,6 +312,18 @@ mod tests {
             list.iter().map(|it| (it.node.as_str(), it.executions_in_flight)).collect();
         assert_eq!(seen, [("a", 7), ("b", 1)]);
         assert_eq!((list[0].worker.as_str(), list[0].configuration_hash.as_str()), ("01", "ab"));
+    }
+
+    #[test]
+    fn only_a_workers_newest_rules_count() {
+        let (gateways, now) = (Gateways::default(), Instant::now());
+        for generation in [1, 2, 1] {
+            let configuration_hash = vec![generation];
+            let generation = generation.into();
+            gateways.note(Gateway { generation, configuration_hash, ..gateway("a", 0) }, now);
+        }
+        let hashes: Vec<_> = gateways.list().into_iter().map(|it| it.configuration_hash).collect();
+        assert_eq!(hashes, ["02"]);
     }
 
     #[test]

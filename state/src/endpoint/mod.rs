@@ -60,7 +60,9 @@ mod tokens;
 
 pub use body::{BodyError, BodyReader, Room};
 pub use caller::Caller;
-pub use gateways::{GATEWAY_LIVE, GATEWAYS_MAX, GatewaySeen, Gateways, LiveGateways};
+pub use gateways::{
+    GATEWAY_LIVE, GATEWAYS_MAX, GatewaySeen, Gateways, LiveGateways, RevisionState,
+};
 pub use meters::{BatchResult, Meters, OperationKind, ResultKind, STORE_BOUNDS_MS};
 pub use problem::problem;
 pub use rule_modes::RuleModes;

@@ -1,8 +1,10 @@
-//! Which rules each configuration of the gateways enforces, and which it only observes.
+//! Which rules each configuration of the gateways enforces, which it only observes, and what it
+//! pauses.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use latchkey_core::config::{PATH_BYTES_MAX, PATHS_MAX};
 use latchkey_core::wire::TEXT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
@@ -14,20 +16,29 @@ const CONFIGURATIONS_MAX: usize = 256;
 const RULES_MAX: usize = 256;
 
 /// The names of a configuration's rules.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct RuleModes {
     /// The names of the rules in enforce mode.
     pub enforcing: Vec<String>,
     /// The names of the rules in observe mode.
     pub observing: Vec<String>,
+    /// The paths that an operator has paused.
+    pub paused_paths: Vec<String>,
+    /// The names of the rules that are about to enforce.
+    pub paused_rules: Vec<String>,
 }
 
 impl RuleModes {
     /// Whether there are rules, and a filter can have this many, with names of these lengths.
     fn is_plausible(&self) -> bool {
         let count = self.enforcing.len() + self.observing.len();
-        let mut names = self.enforcing.iter().chain(&self.observing);
-        (1..=RULES_MAX).contains(&count) && names.all(|name| name.len() <= TEXT_BYTES_MAX)
+        let mut names = self.enforcing.iter().chain(&self.observing).chain(&self.paused_rules);
+        (1..=RULES_MAX).contains(&count)
+            && names.all(|name| name.len() <= TEXT_BYTES_MAX)
+            && self.paused_rules.len() <= RULES_MAX
+            && self.paused_paths.len() <= PATHS_MAX
+            && self.paused_paths.iter().all(|path| path.len() <= PATH_BYTES_MAX)
     }
 }
 

@@ -28,6 +28,7 @@ fn rules() -> Value {
         ),
     ]);
     json["on_unmatched"] = json!("reject");
+    json["paused"] = json!({"paths": ["/payments/paused"]});
     json
 }
 
@@ -55,6 +56,7 @@ async fn provoke_errors_of_requests(site: &mut Site, gateway: usize) {
         pay("grpc").with("content-type", "application/grpc"),
         pay("refused").with("x-answer", "refused"),
         unknown_rule,
+        Request::new("/payments/paused", "paused", "1001"),
         Request::new("/nowhere", "key", "1001").with("x-client", ""),
         Request::new("/orders", "first-tab", "1001"),
         Request::new("/orders", "second-tab", "1001")

@@ -43,6 +43,17 @@ fn without_output(text: &str, line: usize) -> String {
     lines.join("\n")
 }
 
+/// Blanks the hidden test that begins in `line`. All lines keep their numbers.
+fn without_hidden_test(text: &str, line: usize) -> String {
+    let mut lines: Vec<_> = text.lines().collect();
+    for hidden in &mut lines[line - 1..] {
+        if std::mem::take(hidden).ends_with("-->") {
+            break;
+        }
+    }
+    lines.join("\n")
+}
+
 /// Allows further lines before the output of the one-line command in `line`. Later lines move down by one.
 fn with_first_lines(text: &str, line: usize) -> String {
     let mut lines: Vec<_> = text.lines().collect();
@@ -72,8 +83,15 @@ fn follow_with_exceptions(source: &Path, walk: &str, exceptions: &str) -> anyhow
             let fails_there = format!("{error:#}").contains(&format!("{name}:{in_copy}: "));
             ensure!(fails_there, "the exception is for {page}:{line}, but: {error:#}");
             let only_adds = exceptions.contains(&format!("{page}:{line}: New first lines"));
-            let excuse = if only_adds { with_first_lines } else { without_output };
-            fs::write(copy, excuse(&fs::read_to_string(copy)?, in_copy))?;
+            let text = fs::read_to_string(copy)?;
+            let excuse = if only_adds {
+                with_first_lines
+            } else if text.lines().nth(in_copy - 1).is_some_and(|it| it.starts_with("<!--")) {
+                without_hidden_test
+            } else {
+                without_output
+            };
+            fs::write(copy, excuse(&text, in_copy))?;
             added += usize::from(only_adds);
         }
     }
@@ -93,6 +111,10 @@ fn an_exception_blanks_only_the_output_of_its_command() {
 #[ignore = "`cargo xtask last-release` runs it"]
 fn the_manual_of_the_last_release_works_with_todays_program() -> anyhow::Result<()> {
     let source = folder("LATCHKEY_RELEASE_SOURCE")?;
+    // This fixture cuts the rules out of Envoy's file, which no page tells its readers to do.
+    let fixture = "tests/pages/fixtures/shop/shop.sh";
+    fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(fixture), source.join(fixture))?;
+
     let list = fs::read_to_string(source.join("tests/tests/manual/pages.rs"))?;
     let pages: Vec<_> =
         list.lines().filter_map(|line| line.split_once(": \"")?.1.strip_suffix("\",")).collect();

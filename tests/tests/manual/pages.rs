@@ -31,7 +31,7 @@ macro_rules! tested_pages {
 
 tested_pages! {
     readme: "README.md",
-    go_live: "docs/envoy.md docs/server.md docs/observe.md docs/checklist.md",
+    go_live: "docs/envoy.md docs/server.md docs/observe.md docs/checklist.md docs/applying.md",
     go_live_with_a_shop: "docs/shops.md docs/recording.md docs/server.md docs/orders.md docs/checklist.md",
     access: "docs/access.md",
     access_details: "docs/access-details.md",

@@ -211,6 +211,8 @@ impl Setback {
         Some(match what {
             // Only the retry of a request that has already failed gets these.
             Statistic::Result(RetryLater | OverBudget | AttemptsExhausted) => return None,
+            // A pause has a finding of its own.
+            Statistic::Result(Paused) => return None,
             Statistic::Result(RuleUnknown | RuleChanged | BodyUnavailable) => Self::Setup,
             Statistic::Result(UpstreamUnavailable | OutcomeUnknown | Abandoned)
             | Statistic::RefusedByService

@@ -80,6 +80,7 @@ impl Facts {
             if self.duplicates.count > 0 { self.observed_duplicates() } else { None },
         ];
         let mut findings: Vec<Finding> = worst_first.into_iter().flatten().collect();
+        findings.extend(self.rules_of_gateways());
 
         let (rules, misses) = self.rules_and_misses();
         let mut notes = self.notes();

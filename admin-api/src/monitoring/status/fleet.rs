@@ -1,8 +1,11 @@
-//! The status' texts for gateways that are silent, missing or different.
+//! The status' texts for gateways that are silent, missing, different or paused.
 //!
 //! A *silent* gateway has stopped calling the servers, and has no successor. It is *missed* if
 //! successes have fallen since then. A `Finding` with an empty remedy is only a note.
 
+use std::collections::BTreeSet;
+
+use latchkey_api::gateways::WORKER_SILENCE_MAX_S;
 use latchkey_api::overview::status::{Finding, FindingKind, clock};
 use latchkey_api::text::many;
 
@@ -25,6 +28,44 @@ impl Facts {
             describe(&missed, ", and no other gateway has taken its requests", remedy).map(urgent),
             describe(&others, "", ""),
         )
+    }
+
+    /// A finding for the gateways that have rejected their rules, and one for each kind of pause.
+    pub(super) fn rules_of_gateways(&self) -> Vec<Finding> {
+        let mut rejecting = BTreeSet::new();
+        let mut paths = BTreeSet::new();
+        let mut rules = BTreeSet::new();
+        let workers = self.workers.iter();
+        for worker in workers.filter(|it| it.silence().as_secs() <= WORKER_SILENCE_MAX_S) {
+            if worker.revision.has_rejected_rules {
+                rejecting.insert(&worker.node);
+            }
+            if let Some(modes) = &worker.rules {
+                paths.extend(&modes.paused_paths);
+                rules.extend(modes.paused_rules.iter().filter(|it| modes.enforcing.contains(it)));
+            }
+        }
+
+        let kinds = [
+            (
+                rejecting,
+                "New rules were rejected, and the old ones still run, on",
+                "Do not restart Envoy. Find the reason in its log, put the last valid file back, \
+                 and run `latchkey apply`.",
+            ),
+            (paths, "Paused, so new requests get 503:", "End the pause with `latchkey resume`."),
+            (
+                rules,
+                "A switch to enforcing is unfinished, so new requests get 503 under the rule",
+                "Give each gateway the paused rules, and run `latchkey apply` again.",
+            ),
+        ];
+        let mut findings = Vec::new();
+        for (names, text, remedy) in kinds.into_iter().filter(|(names, ..)| !names.is_empty()) {
+            let text = format!("{text} {}", listed(&names));
+            findings.push(line(FindingKind::Gateways, text, "/gateways", remedy));
+        }
+        findings
     }
 
     /// A line if no gateway is connected, or if gateways differ. A difference is normal during a
@@ -54,4 +95,14 @@ fn describe(all: &[Silent<'_>], consequence: &str, remedy: &str) -> Option<Findi
         text += &format!(". The same holds for {}", many(others, "more gateway"));
     }
     Some(since(since_s, line(FindingKind::Gateways, text, "/gateways", remedy)))
+}
+
+/// The first few `names`, and the number of the others.
+fn listed(names: &BTreeSet<&String>) -> String {
+    const SHOWN_MAX: usize = 5;
+    let shown: Vec<&str> = names.iter().take(SHOWN_MAX).map(|name| name.as_str()).collect();
+    match names.len() - shown.len() {
+        0 => shown.join(", "),
+        others => format!("{} and {others} more", shown.join(", ")),
+    }
 }

@@ -73,6 +73,7 @@ pub fn label(code: &str) -> &'static str {
         RuleMissing => "Rule missing",
         RuleChanged => "Rule changed",
         BodyUnavailable => "Body unavailable",
+        Paused => "Paused",
     }
 }
 
@@ -164,5 +165,6 @@ pub fn remedy(code: &str) -> &'static str {
         BodyUnavailable => {
             "Envoy hands no bodies to the filter. Set `allow_on_headers_stop_iteration: true`."
         }
+        Paused => "The status says what is paused, and how to end the pause.",
     }
 }

@@ -165,9 +165,7 @@ impl Match {
     /// Whether the rule guards a request to this target if the request has a key.
     #[must_use]
     pub fn matches_with_key(&self, target: &Target<'_>) -> bool {
-        self.has_keyed_method(target)
-            && target.paths().any(|path| self.lists_path(path))
-            && self.has_host(&target.host)
+        self.has_keyed_method(target) && self.has_path(target) && self.has_host(&target.host)
     }
 
     fn lists_method(&self, method: &[u8]) -> bool {
@@ -178,9 +176,15 @@ impl Match {
         self.paths.iter().any(|listed| listed.matches(path, self.ignore_case))
     }
 
+    /// Whether one of the paths matches any reading of the target's.
+    #[must_use]
+    pub fn has_path(&self, target: &Target<'_>) -> bool {
+        target.paths().any(|path| self.lists_path(path))
+    }
+
     /// Whether the request matches one of the rule's HTTP methods and one of its paths.
     pub(super) fn has_endpoint(&self, target: &Target<'_>) -> bool {
-        self.has_method(target) && target.paths().any(|path| self.lists_path(path))
+        self.has_method(target) && self.has_path(target)
     }
 
     /// Whether the rule guards a request to this target.

@@ -74,9 +74,27 @@ pub(super) struct Config {
     /// it, because some client libraries take any response with this header for a replay.
     #[serde(default)]
     pub(super) mark_first_responses: bool,
+    /// What starts no request now. Finished keys still replay, and other requests get 503. `latchkey pause`,
+    /// `resume` and `apply` write this field for you.
+    #[serde(default)]
+    pub(super) paused: Paused,
     /// The rules, 1 to 256. The first rule that matches a request applies.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Rule>", length(min = 1, max = RULES_MAX)))]
     pub(super) rules: Option<Vec<Rule>>,
+}
+
+/// What starts no request now.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Paused {
+    /// Paths, written like a rule's `paths`. The pause stops each request that may change something, also
+    /// one without a key or a rule.
+    #[cfg_attr(feature = "schema", schemars(length(max = PATHS_MAX)))]
+    pub(super) paths: Vec<String>,
+    /// The names of rules that are about to enforce. The pause stops only the requests that they guard.
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = RULES_MAX)))]
+    pub(super) rules: Vec<String>,
 }
 
 /// A secret in an environment variable.

@@ -7,7 +7,9 @@ mod rule;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use super::{Config, ConfigError, Limits, Previous, Rule, SecretRef, StateEndpoint, raw};
+use super::{
+    Config, ConfigError, Limits, Match, Paused, Previous, Rule, SecretRef, StateEndpoint, raw,
+};
 use crate::bounds::{
     BYTES_MAX, CANDIDATES_MAX, EXECUTIONS_MAX, PREVIOUS_MAX, RULES_MAX, STATE_TIMEOUT_MAX_MS,
     STATE_TIMEOUT_MIN_MS, WAITERS_MAX,
@@ -76,8 +78,21 @@ fn build_noting_errors(root: &Field<'_>, raw: raw::Config) -> Config {
         limits,
         on_unmatched: raw.on_unmatched,
         mark_first_responses: raw.mark_first_responses,
+        paused: paused(&root.at("paused"), raw.paused),
         rules,
     }
+}
+
+fn paused(field: &Field<'_>, raw::Paused { paths, rules }: raw::Paused) -> Paused {
+    for (item, name) in field.at("rules").items(rules.clone(), RULES_MAX) {
+        item.name(&name);
+    }
+
+    let mut matches = Match::NONE.clone();
+    if !paths.is_empty() {
+        matches.paths = rule::listed_paths(&field.at("paths"), paths.clone(), matches.ignore_case);
+    }
+    Paused { paths, matches, rules }
 }
 
 /// Fills in `other_realms` for each client without a realm. A realm is a prefix of clients' names,

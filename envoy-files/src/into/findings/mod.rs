@@ -9,6 +9,7 @@ mod outdated;
 
 use latchkey_core::config::{Config, Execute, RuleMode};
 
+pub(super) use self::outdated::difference;
 use self::outdated::outdated;
 use super::fit::fit;
 use super::obstacles::Obstacle;
@@ -22,7 +23,7 @@ use crate::input::Document;
 use crate::lint::{Lint, Severity};
 use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, Inner, RULE, Route};
 use crate::rules::{execute_cluster, is_direct};
-use crate::source::Source;
+use crate::source::{Kind, Source};
 
 const RUN_AGAIN: &str =
     "run `latchkey envoy-config --into` with this file again, and add `--write`";
@@ -90,7 +91,7 @@ pub(crate) fn compare_rules(source: &Source, rules: &Document) -> RulesCopy {
     // Both sides pass `--into`, so a field that `--into` fills in is no difference.
     let configs_with = |rules: Option<Document>| {
         let copy = source.clone();
-        let (_, new) = fit(&copy, &copy, &IntoRequest { rules, ..IntoRequest::default() }).ok()?;
+        let (_, new) = fit(&copy, &copy, &IntoRequest::for_same_listeners(rules)).ok()?;
         Some(configs(&new))
     };
     let Some(present) = configs_with(None) else { return RulesCopy::Unknown };
@@ -111,13 +112,21 @@ pub(crate) fn rules_outdated(source: &Source, rules: &Document) -> Finding {
 }
 
 fn apply_command(source: &Source, rules: &Document) -> String {
-    format!("latchkey envoy-config --into {} --config {} --write", source.file().name, rules.name)
+    let envoy = &source.file().name;
+    if source.stubs.is_empty() {
+        format!("latchkey envoy-config --into {envoy} --config {} --write", rules.name)
+    } else if source.kind() == Kind::Dump {
+        format!("latchkey apply {}", rules.name)
+    } else {
+        format!("latchkey apply {} --into {envoy}", rules.name)
+    }
 }
 
 /// Notes what another run of `--into` would improve.
 fn note_gains(source: &Source, found: &mut Findings) {
     let gateway = Gateway::new(&source.file().name, &source.yaml);
-    let Ok(plan) = listeners::plan(&gateway, source, &IntoRequest::default(), None) else { return };
+    let request = IntoRequest::for_same_listeners(None);
+    let Ok(plan) = listeners::plan(&gateway, source, &request, None) else { return };
     if plan.refusals.all().is_empty() && !plan.gains.is_empty() {
         let what = format!("this file would gain {}", Vec::from_iter(plan.gains).join(", and "));
         found.add(Lint::FileOutdated, gateway.place("", None), what, RUN_AGAIN);

@@ -31,7 +31,7 @@ pub(super) fn outdated(target: &Target<'_>, name: &str) -> Option<String> {
 }
 
 /// The path of the first difference.
-fn difference(actual: &Node<'_>, wanted: &Value) -> Option<String> {
+pub(in crate::into) fn difference(actual: &Node<'_>, wanted: &Value) -> Option<String> {
     if actual.value() == wanted {
         return None;
     }

@@ -2,9 +2,11 @@
 //! `latchkey check` on the result.
 
 mod reloading;
+mod remove;
 mod sharing;
 
 use self::reloading::can_reload;
+pub use self::remove::remove;
 use self::sharing::{note_second_table, share_routes};
 use super::listeners;
 use super::request::{Fitted, IntoError, IntoRequest};
@@ -26,16 +28,18 @@ const STOP_GUARDING: &str = ". If you mean to stop guarding them, add `--stop-gu
 /// If an input is invalid, or if guarded requests would reach the service in another form.
 pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError> {
     let source = Source::new(envoy, &request.resources)?;
+    let before = source.gathered()?;
     let (mut fitted, new) = fit(&source, &source, request)?;
 
     // Run once more without any request for a change. The findings and reasons of that run are
     // those that the user has already been told, so they need not be printed again.
-    let nothing = IntoRequest { listener: request.listener.clone(), ..IntoRequest::default() };
+    let nothing =
+        IntoRequest { listener: request.listener.clone(), ..IntoRequest::for_same_listeners(None) };
     if let Ok((unchanged, refreshed)) = fit(&source, &source, &nothing) {
         let known: Vec<_> = unchanged.findings.all().iter().map(identity).collect();
         let is_known = |finding: &Finding| known.as_slice().contains(&identity(finding));
         fitted.unchanged_findings = fitted.findings.take(is_known).len();
-        if refreshed.has_same_text(&source) && !new.has_same_text(&source) {
+        if refreshed.has_same_text(&before) && !new.has_same_text(&before) {
             fitted.reasons.retain(|reason| !unchanged.reasons.contains(reason));
         }
     }
@@ -101,8 +105,10 @@ fn fit_with(
     };
 
     let names: Vec<String> = plan.inner.iter().map(|listener| listener.name.clone()).collect();
-    let new = removal::with_record(old, share_routes(source.changed(&plan.changes)?, &names)?)?;
-    let mut findings = check_result(source, &new)?;
+    let gathered = source.gathered()?;
+    let new = share_routes(gathered.changed(&plan.changes)?, &names)?;
+    let new = removal::with_record(&old.gathered()?, new)?;
+    let mut findings = check_result(&gathered, &new)?;
     let dropped = take_dropped(&mut findings, request);
 
     // The errors of a rule that only observes count too, because it is meant to enforce one day.
@@ -150,7 +156,7 @@ fn fit_with(
 }
 
 /// What `latchkey check --against` finds in `new`.
-fn check_result(old: &Source, new: &Source) -> Result<Findings, IntoError> {
+pub(super) fn check_result(old: &Source, new: &Source) -> Result<Findings, IntoError> {
     new.yaml.unreadable.take();
     let gateway = Gateway::new(&new.file().name, &new.yaml);
     let mut findings = Findings::default();
@@ -199,7 +205,7 @@ fn has_lost_rule(finding: &Finding) -> bool {
 
 /// The place in the user's files for one in the new file. New items follow the old ones in their
 /// lists, so the old ones keep their paths.
-fn place_before(gateway: &Gateway<'_>, request: &IntoRequest, place: &Place) -> Place {
+pub(super) fn place_before(gateway: &Gateway<'_>, request: &IntoRequest, place: &Place) -> Place {
     // A field of the embedded rules has the path "PATH IN ENVOY'S FILE: FIELD".
     match (place.path.split_once(": "), &request.rules) {
         (Some((_, field)), Some(rules)) => rules.places()(field),

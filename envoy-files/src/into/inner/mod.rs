@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use latchkey_core::request::headers::ours;
 use serde_json::{Value, json};
 
-pub(super) use self::names::name;
+pub(super) use self::names::{name, short_digest};
 use super::obstacles::Obstacle;
 use super::plan::Target;
 use super::reach::Reach;
@@ -82,6 +82,9 @@ impl Listener {
         let mut cluster = parts::execute_cluster(name)?;
         cluster["metadata"] = generated();
         follow_limits(&services, &mut cluster);
+        // In a user's own Envoy, the defaults of these two fields fit.
+        remove_field(&mut value, "per_connection_buffer_limit_bytes");
+        remove_field(&mut cluster, "connect_timeout");
         // With a `ttl`, Envoy makes the cookie itself.
         if hash_policies(&routes, &services).iter().any(|policy| policy.at("cookie.ttl").is_some())
         {
@@ -113,11 +116,10 @@ pub(super) fn unseen_routes(target: &Target<'_>) -> Option<Obstacle> {
 /// Gives the internal listener's `manager` the routes of the client's listener. `fit` later writes
 /// a table as an alias.
 fn follow_routes(target: &Target<'_>, manager: &mut Value) {
-    let Some(fields) = manager.as_object_mut() else { return };
-    fields.remove("rds");
+    remove_field(manager, "rds");
     for field in ["rds", "route_config"] {
         if let Some(routes) = target.manager.node.get(field) {
-            fields.insert(field.to_owned(), routes.value().clone());
+            manager[field] = routes.value().clone();
         }
     }
 }
@@ -158,6 +160,12 @@ fn vary_addresses(cluster: &mut Value) {
 fn reconnect_for_each_call(cluster: &mut Value) {
     if let Some(options) = http_options_mut(cluster) {
         options["common_http_protocol_options"]["max_requests_per_connection"] = 1.into();
+    }
+}
+
+fn remove_field(map: &mut Value, name: &str) {
+    if let Some(fields) = map.as_object_mut() {
+        fields.remove(name);
     }
 }
 

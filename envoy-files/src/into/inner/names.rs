@@ -15,8 +15,7 @@ use crate::read::{EXECUTE_CLUSTER, Manager, is_generated};
 /// name. So the name must never pass to another listener or filter chain, and follows from them
 /// alone. Static listeners change only with a restart, so they can keep any name.
 pub(in crate::into) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String {
-    let digest = hex::encode(&Sha256::digest(identity(target))[..4]);
-    let derived = format!("{EXECUTE_CLUSTER}_{digest}");
+    let derived = format!("{EXECUTE_CLUSTER}_{}", short_digest(&identity(target.manager)));
     if target.discovered_in().is_some() {
         return derived;
     }
@@ -39,10 +38,14 @@ pub(in crate::into) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -
     if is_taken { derived } else { EXECUTE_CLUSTER.to_owned() }
 }
 
-/// What tells the target's listener and filter chain from all others. Each goes by its name. If that
+/// Eight digits that stand for `text` in a name.
+pub(in crate::into) fn short_digest(text: &str) -> String {
+    hex::encode(&Sha256::digest(text)[..4])
+}
+
+/// What tells a manager's listener and filter chain from all others. Each goes by its name. If that
 /// is missing or repeated, it goes by the connections that it takes.
-fn identity(target: &Target<'_>) -> String {
-    let Manager { listener, chain, .. } = target.manager;
+fn identity(Manager { listener, chain, .. }: &Manager<'_>) -> String {
     let text = |field: Option<Node<'_>>| field.map(|it| it.value().to_string()).unwrap_or_default();
     let of_listener = text(listener.get("name").or_else(|| listener.get("address")));
 

@@ -13,8 +13,10 @@ use crate::lint::Lint;
 use crate::read::{Case, Gateway};
 use crate::source::Source;
 
-/// Stored keys are found and read by these fields, so new rules must not drop one by accident.
-const FIELDS: [&str; 5] = ["namespace", "previous_namespace", "secrets", "state", "limits"];
+/// Stored keys are found and read by these fields, so new rules must not drop one by accident. Nor
+/// must they end a pause.
+const FIELDS: [&str; 6] =
+    ["namespace", "previous_namespace", "secrets", "state", "limits", "paused"];
 
 /// The fields of Envoy's `embedded` configuration that the `written` one lacks.
 fn fields<'a>(written: &Value, embedded: &'a Value) -> Vec<(&'static str, &'a Value)> {

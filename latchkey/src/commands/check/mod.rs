@@ -7,7 +7,9 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::Args;
-use latchkey_envoy_files::{InputError, Network, Output, findings_in_files, json, report};
+use latchkey_envoy_files::{
+    InputError, Network, Output, check_start, findings_in_files, json, report,
+};
 
 use crate::output::is_terminal;
 
@@ -27,6 +29,7 @@ Examples:
   latchkey check rules.json --envoy envoy.yaml --strict
   latchkey check --envoy envoy.yaml --json
   latchkey check --envoy http://127.0.0.1:9901
+  latchkey check --start --envoy envoy.yaml
   latchkey check --production --envoy envoy.yaml --accept backup
   latchkey check --requests purchase.har
   latchkey check rules.json --requests purchase.har
@@ -76,6 +79,11 @@ pub struct CheckArguments {
     #[arg(long, value_name = "N", requires = "round_trip_ms")]
     pub mbit_per_s: Option<NonZeroU32>,
 
+    /// Check only that the filter can start in this environment: its rules are valid, and their variables
+    /// are set. Run this before Envoy starts
+    #[arg(long, requires = "envoy", conflicts_with_all = ["filter", "against", "requests", "production", "json"])]
+    pub start: bool,
+
     /// Exit with 1 if there are warnings
     #[arg(long)]
     pub strict: bool,
@@ -94,10 +102,18 @@ pub(crate) fn run(arguments: &CheckArguments) -> Output {
     };
     let checked = match &arguments.requests {
         Some(recording) => requests::run(recording, arguments),
+        None if arguments.start => can_start(arguments),
         None if arguments.production.production => production::run(arguments, network),
         None => check_files(arguments, network),
     };
     checked.unwrap_or_else(|error| Output::unusable(&error, arguments.json))
+}
+
+fn can_start(arguments: &CheckArguments) -> Result<Output, InputError> {
+    if let Some(envoy) = &arguments.envoy {
+        check_start(envoy, &arguments.resources, &|name| std::env::var(name).ok())?;
+    }
+    Ok(Output { stdout: "The filter can start.\n".to_owned(), stderr: String::new(), code: 0 })
 }
 
 fn check_files(arguments: &CheckArguments, network: Network) -> Result<Output, InputError> {

@@ -5,7 +5,6 @@ mod files;
 mod into;
 mod pairing;
 mod platform;
-mod replace;
 
 use std::error::Error;
 use std::fs;

@@ -32,6 +32,8 @@ pub(super) enum Pairing {
     /// The configuration loads the filter already, or the user has chosen it, for example to go
     /// back. It stays if it fits.
     Existing,
+    /// Like `Existing`, but it must also be able to load its rules from a file.
+    WithFolder,
 }
 
 /// The filter that a configuration must load in place of one that does not fit.
@@ -76,7 +78,16 @@ fn why_unfit(file: &Path, filter: &str, rules: &Document, pairing: Pairing) -> O
     if found == FILTER {
         return None;
     }
-    why_too_old(&found, rules)
+    why_too_old(&found, rules).or_else(|| {
+        let is_too_old = pairing == Pairing::WithFolder && !can_load_files(file);
+        is_too_old.then(|| "is too old to change its rules while Envoy runs".to_owned())
+    })
+}
+
+/// Whether the filter in `file` can load its rules from a file. One that is not here may.
+pub(super) fn can_load_files(file: &Path) -> bool {
+    const GAUGE: &str = "latchkey_workers_finishing";
+    read(file).is_none_or(|filter| String::from_utf8_lossy(&filter).contains(GAUGE))
 }
 
 /// Why the WebAssembly bytes in `filter` are too old for the `rules`, as the end of a sentence.

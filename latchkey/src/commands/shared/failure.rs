@@ -2,6 +2,7 @@
 
 use latchkey_admin_api::TokenError;
 use latchkey_api::problem::{Code, NO_SUCH_PAGE, UNUSABLE_TOKEN};
+use latchkey_envoy_files::InputError;
 use serde_json::Value;
 
 use crate::config::ConfigError;
@@ -82,6 +83,12 @@ impl Failure {
         let message = text::shown(&format!("{title} ({status} {slug}). {detail}"));
         let message = format!("{message}{remedy} (Request {}.)", text::shown(request));
         Some(Self::ErrorResponse { status, code, message })
+    }
+}
+
+impl From<InputError> for Failure {
+    fn from(error: InputError) -> Self {
+        Self::Usage(error.to_string())
     }
 }
 

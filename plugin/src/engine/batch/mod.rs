@@ -199,10 +199,14 @@ impl Engine {
             self.next_rule_list_us = batch.sent_us.saturating_add(HEARTBEAT_US);
             self.gateway.enforcing_rules = self.rule_names_in(RuleMode::Enforce);
             self.gateway.observing_rules = self.rule_names_in(RuleMode::Observe);
+            self.gateway.paused_paths.clone_from(&self.config.paused.paths);
+            self.gateway.paused_rules.clone_from(&self.config.paused.rules);
         }
         let body = encode_request(&mut self.gateway, operations);
         self.gateway.enforcing_rules.clear();
         self.gateway.observing_rules.clear();
+        self.gateway.paused_paths.clear();
+        self.gateway.paused_rules.clear();
 
         let id = self.allocate_id();
         out.push(Command::CallState {
@@ -212,6 +216,24 @@ impl Engine {
         });
         self.last_call_us = Some(batch.sent_us);
         self.batches.insert(id, Batch { reported, lost_before_us: self.delay.lost_us(), ..batch });
+    }
+
+    /// Sets what each call says about the worker's file of rules. The server hears of a change at
+    /// once, because `latchkey apply` may be waiting for it.
+    pub(crate) fn describe_rules(
+        &mut self,
+        generation: u32,
+        is_rejected: bool,
+        is_finishing: bool,
+    ) {
+        let gateway = &mut self.gateway;
+        let old = (gateway.generation, gateway.has_rejected_rules, gateway.finishes_observing);
+        if old != (generation, is_rejected, is_finishing) {
+            gateway.generation = generation;
+            gateway.has_rejected_rules = is_rejected;
+            gateway.finishes_observing = is_finishing;
+            self.last_call_us = None;
+        }
     }
 
     fn rule_names_in(&self, mode: RuleMode) -> Vec<String> {

@@ -88,8 +88,8 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
-        // An invalid request has found no record. A server that does not know `only_looks` grants
-        // its claim, which is then withdrawn.
+        // An invalid or paused request has found no record. A server that does not know
+        // `only_looks` grants its claim, which is then withdrawn.
         if matches!(reply, Reply::Claimed(_) | Reply::NotClaimed(Verdict::Spent))
             && let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } =
                 &execution.stage

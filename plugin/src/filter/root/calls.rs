@@ -35,8 +35,9 @@ impl Running {
     /// this call.
     pub(super) fn send_reports(&mut self) {
         let now_us = self.host.now_us();
-        // `owes_done` means that the root context is draining, so the counts must not wait.
-        self.shared.results.tick(now_us, self.owes_done);
+        // A root context that is draining (`owes_done`) or replaced must not let its counts wait.
+        let is_replaced = self.shared.revision.as_ref().is_some_and(|it| it.is_replaced());
+        self.shared.results.tick(now_us, self.owes_done || is_replaced);
         if let Some(body) = self.reports.next_call(&self.shared, now_us) {
             self.call_server(Pending::Reports, &body, self.shared.config.state.timeout_ms);
         }
@@ -155,7 +156,9 @@ impl Running {
                 Some(Input::UpstreamAnswered { execution, answer: result })
             }
             Pending::Reports => {
-                self.reports.call_ended(&self.shared, &result, self.owes_done);
+                // After a change of rules, the VM stays, so the reports can wait for a server.
+                let must_end = self.owes_done && self.shared.revision.is_none();
+                self.reports.call_ended(&self.shared, &result, must_end);
                 None
             }
         }

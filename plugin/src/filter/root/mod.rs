@@ -21,6 +21,8 @@ mod stream_obstacles;
 
 use std::rc::Rc;
 
+use latchkey_core::config::STAND_IN_ROOT;
+
 use self::backlog::{ACTIONS_PER_CALLBACK, Backlog};
 use self::calls::Pending;
 use self::long_calls::LongCalls;
@@ -28,6 +30,7 @@ use self::reports::Reports;
 use self::state_streams::StateStreams;
 use super::host::{Buffer, Host, IdMap};
 use super::metrics::publish_rejection;
+use super::revisions;
 use super::shared::Shared;
 use super::stream::Stream;
 use crate::engine::{Command, Engine, Input};
@@ -86,19 +89,32 @@ impl Root {
     /// Reads the configuration. Returns false if it is invalid.
     pub fn on_configure(&mut self) -> bool {
         let json = self.host.buffer(Buffer::Configuration, CONFIGURATION_BYTES_MAX);
-        let started = Running::start(self.id, Rc::clone(&self.host), &json);
-        publish_rejection(self.host.as_ref(), started.is_err().then_some(json.as_slice()));
+        let root_id = self.host.property(&["plugin_root_id"]).unwrap_or_default();
+        let root_id = String::from_utf8_lossy(&root_id);
 
-        match started {
-            Ok(running) => {
-                self.running = Some(running);
-                true
-            }
-            Err(reason) => {
-                self.host.warn(&format!("latchkey: invalid configuration: {reason}"));
-                false
-            }
+        // The stand-in never runs, and so refuses each request.
+        let result = if root_id == STAND_IN_ROOT {
+            start::check_variables(self.host.as_ref(), &json)
+        } else {
+            self.start(&json, revisions::file_name(&root_id))
+        };
+        if let Err(reason) = &result {
+            self.host.warn(&format!("latchkey: invalid configuration: {reason}"));
         }
+        result.is_ok()
+    }
+
+    /// Starts to work by the rules in `json`, and publishes whether they are valid.
+    fn start(&mut self, json: &[u8], file: Option<&str>) -> Result<(), String> {
+        let host = self.host.as_ref();
+        let started = Running::start(self.id, Rc::clone(&self.host), json, file);
+        publish_rejection(host, started.is_err().then_some(json));
+        if let Some(name) = file {
+            revisions::share_rejection(host, name, started.is_err());
+        }
+
+        self.running = Some(started?);
+        Ok(())
     }
 
     /// Handles the end of the filter's HTTP call to the server or to an upstream.
@@ -184,12 +200,24 @@ impl Running {
         }
         self.share_long_calls();
         self.send_reports();
+        self.follow_revisions();
         self.reject_withheld_bodies();
         self.handle_slow_uploads();
 
         self.engine.set_debugging(self.shared.results.is_debugging());
         self.shared.results.set_slow_part(self.engine.slow_part());
         self.run_engine(inputs.into_iter().chain([Input::Tick]));
+    }
+
+    /// Tells Envoy's gauge and the server how the change from earlier rules is going.
+    fn follow_revisions(&mut self) {
+        let Some(revision) = &self.shared.revision else { return };
+        let host = self.host.as_ref();
+
+        let has_unsent_reports = self.reports.has_unsent(&self.shared);
+        let is_finishing = revision.tick(host, has_unsent_reports, self.owes_done);
+        let is_rejected = revision.has_rejected_successor(host);
+        self.engine.describe_rules(revision.generation(), is_rejected, is_finishing);
     }
 
     /// Lets the engine measure the worker's delay by the next tick. Calls on streams get the time
@@ -286,6 +314,9 @@ impl Running {
 
     /// Starts draining. Returns true if nothing is in flight.
     fn drain(&mut self) -> bool {
+        if let Some(revision) = &self.shared.revision {
+            revision.end();
+        }
         self.engine.drain();
         self.state_streams.drain(self.host.as_ref());
         self.owes_done = !self.is_idle();

@@ -21,7 +21,9 @@ const CALL_INTERVAL_US: u64 = SECOND_US;
 /// One worker's calls with reports. At most one is in flight.
 #[derive(Default)]
 pub(super) struct Reports {
-    /// The worker's random id. A call's id is this id, followed by the call's number.
+    /// The root context's random id. A call's id is this id, followed by the call's number.
+    root: [u8; 16],
+    /// The id under which servers know the worker.
     worker: [u8; 16],
     /// How many calls have got an id.
     calls: u64,
@@ -38,8 +40,8 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    pub(super) fn new(worker: [u8; 16]) -> Self {
-        Self { worker, ..Self::default() }
+    pub(super) fn new(root: [u8; 16], worker: [u8; 16]) -> Self {
+        Self { root, worker, ..Self::default() }
     }
 
     /// Whether no call waits for a server's confirmation.
@@ -96,7 +98,7 @@ impl Reports {
     /// Takes the queued reports that fit in one call, and gives the call its id.
     fn new_call(&mut self, shared: &Shared, now_us: u64) -> Observations {
         self.calls = self.calls.wrapping_add(1);
-        let id = [&self.worker[..], &self.calls.to_be_bytes()].concat();
+        let id = [&self.root[..], &self.calls.to_be_bytes()].concat();
 
         let mut results = shared.results.take_report(now_us);
         if let Some(report) = &mut results {

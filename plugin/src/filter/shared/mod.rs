@@ -28,6 +28,7 @@ use super::metrics::Metrics;
 use super::observations::Observations;
 use super::reply::SentHeaders;
 use super::results::Results;
+use super::revisions::Revision;
 use super::timings::Timings;
 use super::uploads::Uploads;
 use crate::engine::{Ledger, QUEUED_MAX, Usage};
@@ -84,8 +85,10 @@ pub(super) struct Shared {
     /// The beginnings of large uploads whose rule is not known yet.
     pub(super) uploads: Uploads,
     pub(super) timings: Timings,
-    /// Whether any rule is in enforce mode, and so stops duplicates.
-    pub(super) has_enforcing_rule: bool,
+    /// Set if the rules come from a file of their own.
+    pub(super) revision: Option<Rc<Revision>>,
+    /// Whether the configuration stops any request: a rule enforces, or something is paused.
+    pub(super) may_stop_requests: bool,
     /// Whether Envoy's router may send a guarded request, and not the filter. That takes a rule in
     /// attached mode, or a direct rule that has met a route without a cluster.
     pub(super) uses_router: Cell<bool>,
@@ -137,7 +140,8 @@ impl Shared {
         queue: Option<u32>,
         host: Rc<dyn Host>,
     ) -> Self {
-        let has_enforcing_rule = config.rules.iter().any(|rule| rule.mode == RuleMode::Enforce);
+        let may_stop_requests = !config.paused.is_empty()
+            || config.rules.iter().any(|rule| rule.mode == RuleMode::Enforce);
         let has_attached_rule = config.rules.iter().any(|rule| rule.execute == Execute::Attached);
         let results = Results::new(Rc::clone(&host), &config);
         let metrics = Metrics::define(host);
@@ -158,7 +162,8 @@ impl Shared {
             arriving: Arriving::default(),
             uploads: Uploads::default(),
             timings: Timings::default(),
-            has_enforcing_rule,
+            revision: None,
+            may_stop_requests,
             uses_router: Cell::new(has_attached_rule),
             worker,
             requests: RefCell::default(),

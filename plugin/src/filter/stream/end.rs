@@ -21,6 +21,11 @@ impl Stream {
         if let Some(effect) = self.effect.take() {
             shared.metrics.add_open_requests(effect, -1);
         }
+        if std::mem::take(&mut self.may_be_observed)
+            && let Some(revision) = &shared.revision
+        {
+            revision.end_observing();
+        }
         self.release_body_charge();
         if let StreamState::Choosing(_) = self.state {
             shared.uploads.take(self.id);

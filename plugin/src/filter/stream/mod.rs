@@ -93,6 +93,8 @@ pub struct Stream {
     has_origin: bool,
     /// Set while the request counts in a gauge of open requests.
     effect: Option<Effect>,
+    /// Whether the revision of the rules counts the request as one that it may observe.
+    may_be_observed: bool,
     /// Set for a webhook event: the report to send if it is rejected, or is replayed for another
     /// body.
     event: Option<Box<events::Event>>,
@@ -117,6 +119,7 @@ impl Stream {
             held_body: None,
             has_origin: false,
             effect: None,
+            may_be_observed: false,
             event: None,
             reader: None,
             rule: None,

@@ -24,7 +24,7 @@ use crate::filter::results::Attribution;
 use crate::filter::shared::{RequestState, Sent, Shared};
 use crate::filter::{access_log, reply};
 use crate::metric::Metric;
-use crate::request::{self, Admission, BodySoFar, Decision, Headers, Plan};
+use crate::request::{self, Admission, BodySoFar, Decision, Headers, Pause, Plan};
 use crate::responses::{self, Reader};
 
 impl Stream {
@@ -43,7 +43,7 @@ impl Stream {
         self.reader = Reader::of_request(|name| headers.first(name));
         // Drop the headers by which a client could pose as the gateway or as another client. A
         // configuration that only observes changes no request.
-        if shared.has_enforcing_rule {
+        if shared.may_stop_requests {
             self.remove_reserved_headers(Map::RequestHeaders, &headers.0, |name| {
                 is_spoofed(name, &shared.config.rules)
             });
@@ -53,7 +53,8 @@ impl Stream {
         let attributes = HostAttributes(self.host.as_ref());
         let arrived = if end_of_stream { Arrived::Whole } else { Arrived::Headers };
         let body = BodySoFar { arrived, bytes: &[] };
-        let admission = request::admit_with(&shared.config, headers, &attributes, body);
+        let mut admission = request::admit_with(&shared.config, headers, &attributes, body);
+        self.tell_revision(&shared, &mut admission);
         let is_safe = !has_unsafe_method && matches!(admission.decision, Decision::Pass);
         let effect = if is_safe { Effect::Safe } else { Effect::Unsafe };
         shared.metrics.add_open_requests(effect, 1);
@@ -61,6 +62,31 @@ impl Stream {
 
         let progress = BodyProgress { buffered: 0, passed: None, is_whole: end_of_stream };
         self.apply_admission(&shared, admission, progress)
+    }
+
+    /// Counts a request that may be observed, so that a switch to enforcing waits for it. Rejects it
+    /// if that switch no longer waits.
+    fn tell_revision(&mut self, shared: &Shared, admission: &mut Admission) {
+        let Some(revision) = &shared.revision else { return };
+        revision.note_request(self.host.as_ref());
+
+        let may_be_observed = match admission.decision {
+            Decision::Observe(_) | Decision::ObserveRefused(_) => true,
+            // The body can lead to a later rule.
+            Decision::ReadBody(_) => revision.observes(),
+            Decision::Pass
+            | Decision::Unmatched
+            | Decision::Unkeyed
+            | Decision::Bypass
+            | Decision::Reject(_)
+            | Decision::Guard(_) => false,
+        };
+        if may_be_observed {
+            self.may_be_observed = revision.begin_observing();
+            if !self.may_be_observed {
+                admission.decision = Decision::Reject(Pause::OfRule.problem());
+            }
+        }
     }
 
     /// More of the request's body is here: `size` bytes in all.
@@ -171,7 +197,7 @@ impl Stream {
             (Decision::Unkeyed, _) => self.pass_unguarded(shared, Missing::Key, headers),
             (Decision::Bypass, _) => self.pass_unguarded(shared, Missing::Client, None),
             // A configuration that only observes never rejects a request.
-            (Decision::Reject(_), None) if !shared.has_enforcing_rule => self.pass(),
+            (Decision::Reject(_), None) if !shared.may_stop_requests => self.pass(),
             (Decision::Reject(problem), rule) => self.reject(&problem, rule),
             (Decision::Observe(plan), _) => self.start_observing(plan, progress),
             (Decision::ObserveRefused(problem), rule) => {

@@ -274,7 +274,7 @@ impl Host for Envoy {
 
     fn property(&self, path: &[&str]) -> Option<Vec<u8>> {
         match path {
-            ["xds", "node", "id"] => None,
+            ["xds", "node", "id"] | ["plugin_root_id"] => None,
             ["xds", "cluster_name"] => self.stream(|stream| stream.cluster).map(Into::into),
             ["xds", "route_metadata", ..] => self.stream(|stream| stream.rule).map(Into::into),
             ["request", "total_size"] => self.stream(|stream| {

@@ -32,8 +32,7 @@ def go_live(shop):
 
 
 def break_rules(shop):
-    good = shop.file.read_text()
-    client = re.search(r'"client": \{[^{}]*(\{[^{}]*\}[^{}]*)*\}', good)[0]
+    client = re.search(r'"client": \{[^{}]*(\{[^{}]*\}[^{}]*)*\}', shop.rules_file.read_text())[0]
     for item, old, new in [
         ("routes", "FAIL_RELOAD", "FAIL_OPEN"),
         ("clients", '"client": {', '"open_to_strangers": false, "client": { "missing": "anonymous",'),
@@ -41,17 +40,17 @@ def break_rules(shop):
         ("unknown-outcomes", '"once_per"', '"on_ambiguous": "reexecute", "once_per"'),
         ("two-servers", f"port_value: {shop.second}", "port_value: 1"),
     ]:
-        assert old in good, old
-        shop.file.write_text(good.replace(old, new))
+        undo = shop.edit(old, new)
         shop.restart_envoy()
         shop.expect_failing(item)
+        undo()
     for item, old, new, result in [
         ("orders", '"body:order"', '"cookie:sessionid"', "fail"),
         ("clients", client, '"open_to_strangers": false, "client": { "fixed": "shop" }', "question"),
     ]:
-        shop.file.write_text(good.replace(old, new))
+        undo = shop.edit(old, new)
         expect(shop.item(item)["result"], result)
-    shop.file.write_text(good)
+        undo()
     shop.restart_envoy()
     shop.expect_failing()
 
@@ -138,7 +137,7 @@ def named_causes():
 def with_shedding():
     with Shop() as shop:
         shop.run(f"{INTO} --enforce")
-        good, advice = shop.file.read_text(), '"not_done": [503]'
+        good, advice = shop.rules_file.read_text(), '"not_done": [503]'
         for choice, result in [
             ('"outcomes": {"not_done": [503]}', "pass"),
             ('"outcomes": {"ambiguous": [503]}', "pass"),
@@ -146,7 +145,7 @@ def with_shedding():
             ('"on_ambiguous": "ask"', "pass"),
             ('"outcomes": {"not_done": [502]}', "question"),
         ]:
-            shop.file.write_text(good.replace('"once_per"', f'{choice}, "once_per"'))
+            shop.rules_file.write_text(good.replace('"once_per"', f'{choice}, "once_per"'))
             expect(shop.item("shedding")["result"], result)
         shop.init(POSTGRES)
         shop.restart_servers()

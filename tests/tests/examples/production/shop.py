@@ -61,8 +61,16 @@ class Shop(Machine):
         return until(f"{name} is {result}", lambda: (item := self.item(name, flags))["result"] == result and item)
 
     def edit(self, old, new):
-        assert old in self.file.read_text(), old
-        self.file.write_text(self.file.read_text().replace(old, new))
+        """Edits Envoy's file, or else its file of rules. Returns a function that takes the edit back."""
+        file = self.file if old in self.file.read_text() else self.rules_file
+        text = file.read_text()
+        assert old in text, old
+        file.write_text(text.replace(old, new))
+        return lambda: file.write_text(text)
+
+    @property
+    def rules_file(self):
+        return self.folder / re.search(r"latchkey/rules-\w+\.yaml", self.file.read_text())[0]
 
     def open_items(self, flags, scrapes):
         if scrapes:

@@ -14,6 +14,7 @@ mod envoy_config;
 mod existing_envoy;
 mod failed_vm;
 mod gone_hosts;
+mod live;
 mod recorded;
 mod requests;
 mod resources;

@@ -54,13 +54,13 @@ class Pod:
         self.hook = None
         self.make_volumes({entry["name"]: entry["files"] for entry in kustomization["configMapGenerator"]})
 
-        [init] = self.spec["initContainers"]
-        # The empty data directory in `var` can belong to a user whom these namespaces do not know.
-        shutil.copytree(os.environ["IMAGE"], self.root(init), ignore=shutil.ignore_patterns("var"))
-        self.mount_volumes(init)
-        # A kubelet can repeat an init container, with the volumes as they are.
-        for _ in range(2):
-            assert self.start(init, ["/usr/bin/latchkey"]).wait() == 0
+        for init in self.spec["initContainers"]:
+            # The empty data directory in `var` can belong to a user whom these namespaces do not know.
+            shutil.copytree(os.environ["IMAGE"], self.root(init), ignore=shutil.ignore_patterns("var"))
+            self.mount_volumes(init)
+            # A kubelet can repeat an init container, with the volumes as they are.
+            for _ in range(2):
+                assert self.start(init, ["/usr/bin/latchkey"]).wait() == 0
 
         [self.container] = self.spec["containers"]
         self.ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}

@@ -55,7 +55,11 @@ fn check_path_settings(rule: &Field<'_>, raw: &raw::Match, prefixes: Option<&[St
 }
 
 /// Validates the entries of a rule's `paths`.
-fn listed_paths(list: &Field<'_>, prefixes: Vec<String>, ignore_case: bool) -> Vec<PathMatch> {
+pub(in crate::config::validate) fn listed_paths(
+    list: &Field<'_>,
+    prefixes: Vec<String>,
+    ignore_case: bool,
+) -> Vec<PathMatch> {
     let mut paths = Vec::new();
     for (item, prefix) in list.non_empty_items(prefixes, PATHS_MAX) {
         check_path(&item, &prefix);

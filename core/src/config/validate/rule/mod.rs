@@ -13,6 +13,8 @@ mod retry;
 mod sessions;
 mod terms;
 
+pub(super) use matching::listed_paths;
+
 use super::field::Field;
 use crate::bounds::{
     EXECUTE_TIMEOUT_DEFAULT_MS, HEADERS_MAX, MISMATCH_STATUSES, OUTCOMES_BYTES_MAX, PREVIOUS_MAX,

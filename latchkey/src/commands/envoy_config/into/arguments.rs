@@ -15,7 +15,8 @@ const NEW_RULES: [&str; 7] =
     ["path", "exact", "config", "once_per", "label", "one_at_a_time", "credential"];
 
 /// The other flags that need a filter to stay.
-const SETTINGS: [&str; 12] = [
+const SETTINGS: [&str; 13] = [
+    "envoy_dir",
     "on_store_loss",
     "timeout_ms",
     "client_header_set_by",
@@ -88,6 +89,11 @@ pub(crate) struct IntoArguments {
     /// A file from which Envoy loads listeners or clusters, such as lds.yaml. Repeat it for more
     #[arg(long, value_name = "FILE")]
     pub(super) resources: Vec<PathBuf>,
+
+    /// The directory in which Envoy finds this file and the folder `latchkey`, such as /etc/envoy in a
+    /// container
+    #[arg(long, value_name = "DIRECTORY")]
+    pub(super) envoy_dir: Option<String>,
 
     /// Let new rules leave out requests that are guarded now. Their retries then run again
     #[arg(long)]
@@ -164,6 +170,8 @@ pub(super) fn request(
         removed_paths: flags.remove_path.clone(),
         removed_rules: flags.remove_rule.clone(),
         may_stop_guarding: flags.stop_guarding,
+        keeps_listeners: false,
+        is_live: false,
     })
 }
 

@@ -22,13 +22,19 @@ pub(super) fn filter_replacement(
     arguments: &EnvoyConfigArguments,
     new: &Fitted,
 ) -> Option<Replacement> {
-    if !may_need_files(users_files, arguments) {
+    if !may_need_files(users_files, arguments) && !arguments.write {
         return None;
     }
 
     let is_chosen = arguments.filter.as_deref() == Some(FILTER_FILE);
     let is_existing = is_chosen || users_files.mentioned(&new.filter);
-    let pairing = if is_existing { Pairing::Existing } else { Pairing::New };
+    let pairing = if !is_existing {
+        Pairing::New
+    } else if arguments.filter.is_none() && super::folder::is_possible(arguments) {
+        Pairing::WithFolder
+    } else {
+        Pairing::Existing
+    };
     let folder = output_folder(users_files, arguments).unwrap_or_else(|| users_files.folder());
     pairing::replacement(&folder, &new.filter, &new.rules, pairing)
 }

@@ -2,11 +2,12 @@
 
 mod arguments;
 mod filter_and_secret;
+mod folder;
 mod users_files;
 
 use std::path::Path;
 
-use latchkey_envoy_files::{Fitted, IntoError, Output, RESTART, as_lines, brief, human};
+use latchkey_envoy_files::{Findings, Fitted, IntoError, Output, RESTART, as_lines, brief, human};
 
 pub(super) use self::arguments::IntoArguments;
 use self::users_files::UsersFiles;
@@ -36,6 +37,9 @@ fn remove(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Out
     };
 
     files.update(&new.text, &new.resources);
+    if let Some(path) = folder::existing(&files).filter(|_| folder::is_possible(arguments)) {
+        folder::move_filters(&mut files, &path, &mut Findings::default())?;
+    }
     ensure_printable(&files, arguments)?;
     finish(&files, arguments, new.reasons, &first_load(&files))
 }
@@ -57,11 +61,17 @@ fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output
         fitted = latchkey_envoy_files::into(&old, &request);
     }
 
-    let new = match fitted {
+    let mut new = match fitted {
         Ok(new) => new,
         Err(error) => return refuse(error, &format!("add Latchkey to {}", old.name)),
     };
     files.update(&new.text, &new.resources);
+    if folder::is_possible(arguments) && files.main.path.is_file() {
+        match folder::choose(&files, arguments, &new.filter) {
+            Ok(path) => folder::move_filters(&mut files, &path, &mut new.findings)?,
+            Err(note) => new.reasons.push(note),
+        }
+    }
     ensure_printable(&files, arguments)?;
     print_aside(&(brief(&new.findings) + &as_lines(&new.reasons)));
 
@@ -85,6 +95,10 @@ fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output
         ));
     }
 
+    if replaces_rules && files.has_changed_folder() && folder::existing(&files).is_some() {
+        notes.push("`latchkey apply` changes most rules while Envoy runs".to_owned());
+    }
+
     let mut output = finish(&files, arguments, notes, &next_step(&files, &new))?;
     if new.lacks_routes {
         output.stderr += &as_lines(&[CHECK_RUNNING.to_owned()]);
@@ -96,7 +110,7 @@ fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output
 /// How the `new` files get into Envoy.
 fn next_step(files: &UsersFiles, new: &Fitted) -> String {
     let changed: Vec<_> = files.changed_resources().map(|file| file.old.name.as_str()).collect();
-    if new.can_reload && !changed.is_empty() {
+    if new.can_reload && !changed.is_empty() && !files.has_changed_folder() {
         let names = changed.join(" and ");
         let load = format!("let Envoy load {names}: serve it, or move a copy over the file");
         let bootstrap = &files.main.old.name;

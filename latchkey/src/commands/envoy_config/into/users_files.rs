@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, iter, ptr};
 
-use latchkey_envoy_files::{Document, read_resources};
+use latchkey_envoy_files::{Document, FOLDER, read_resources};
 use similar::TextDiff;
 
 use crate::commands::envoy_config::files::file_of_output;
-use crate::commands::envoy_config::replace::{overwrite, replace};
+use crate::commands::shared::replace::{create_like, overwrite, replace};
 use crate::environment::hide_from_git;
 
 /// After this time, a diff is still right but may be longer than needed.
@@ -58,12 +58,36 @@ impl UsersFiles {
         }
     }
 
+    /// Takes the files for our folder. Those that do not exist yet count as empty.
+    pub(super) fn update_folder(&mut self, filter_files: Vec<Document>) {
+        for Document { name, text } in filter_files {
+            let path = self.main.path.with_file_name(FOLDER).join(name);
+            if self.resources.iter().all(|file| file.path != path) {
+                let old = fs::read_to_string(&path).unwrap_or_default();
+                let old = Document { name: path.display().to_string(), text: old };
+                self.resources.push(UsersFile::new(path.clone(), old));
+            }
+            for file in self.resources.iter_mut().filter(|file| file.path == path) {
+                file.new.clone_from(&text);
+            }
+        }
+    }
+
     pub(super) fn is_changed(&self) -> bool {
         self.all().any(UsersFile::is_changed)
     }
 
+    /// The changed files of resources that the user has written.
     pub(super) fn changed_resources(&self) -> impl Iterator<Item = &UsersFile> {
-        self.resources.iter().filter(|file| file.is_changed())
+        self.resources.iter().filter(|file| file.is_changed() && !self.is_in_our_folder(file))
+    }
+
+    pub(super) fn has_changed_folder(&self) -> bool {
+        self.resources.iter().any(|file| file.is_changed() && self.is_in_our_folder(file))
+    }
+
+    fn is_in_our_folder(&self, file: &UsersFile) -> bool {
+        file.path.parent() == Some(&self.main.path.with_file_name(FOLDER))
     }
 
     /// Whether any file had `text` before the change.
@@ -86,7 +110,24 @@ impl UsersFiles {
     pub(super) fn write(&self) -> Result<Vec<String>, String> {
         let mut notes = Vec::new();
         let mut written = Vec::new();
-        for file in self.all().rev().filter(|file| file.is_changed()) {
+
+        // Nothing loads a new file until the main one names it, so it can stay after an error.
+        let changed = self.all().rev().filter(|file| file.is_changed());
+        let (new_files, old_files): (Vec<_>, Vec<_>) =
+            changed.partition(|file| !file.path.exists());
+        let folder = self.main.path.with_file_name(FOLDER);
+        for UsersFile { path, new, .. } in &new_files {
+            let result = create_like(path, new, &self.main.path);
+            result.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        }
+        if !new_files.is_empty() {
+            let (folder, main) = (folder.display(), &self.main.old.name);
+            notes.push(format!(
+                "wrote files to the folder {folder}. Deploy it together with {main}"
+            ));
+        }
+
+        for file in old_files {
             let UsersFile { path, old, new } = file;
             let is_main = ptr::eq(file, &self.main);
             let result = if is_main {

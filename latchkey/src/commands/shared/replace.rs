@@ -12,7 +12,7 @@ const READABLE_BY_ALL: u32 = 0o004;
 
 /// Gives `file` the text `new`, and returns the path of the copy with the text `old`. A symbolic
 /// link stays, and its target changes. After an error, the file is as it was.
-pub(super) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
+pub(crate) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
     let file = if file.is_symlink() { fs::canonicalize(file)? } else { file.to_owned() };
     let metadata = fs::metadata(&file)?;
     let copy = create_next_to(&file, "bak", old, &metadata)?;
@@ -24,7 +24,7 @@ pub(super) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> 
 ///
 /// Envoy loads a file at once if it is renamed into place, and would then have the filter without
 /// its cluster and its secret. It ignores a write in place until it restarts.
-pub(super) fn overwrite(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
+pub(crate) fn overwrite(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
     let copy = create_next_to(file, "bak", old, &fs::metadata(file)?)?;
     ensure_unchanged(file, old).inspect_err(|_| discard(&copy))?;
     if let Err(error) = write_in_place(file, new) {
@@ -40,6 +40,19 @@ fn write_in_place(file: &Path, text: &str) -> io::Result<()> {
     opened.write_all(text.as_bytes())?;
     opened.set_len(text.len() as u64)?;
     opened.sync_all()
+}
+
+/// Creates `file` and its folder. It gets the owner and the permissions of `like`, from which its
+/// text comes.
+pub(crate) fn create_like(file: &Path, text: &str, like: &Path) -> io::Result<()> {
+    fs::create_dir_all(file.parent().unwrap_or(file))?;
+    let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file)?;
+    fill(created, text, &fs::metadata(like)?).inspect_err(|_| discard(file))
+}
+
+/// Like [`replace`], but keeps no copy. An Envoy that watches the file loads it at once.
+pub(crate) fn swap(file: &Path, old: &str, new: &str) -> io::Result<()> {
+    write_and_rename(file, old, new, &fs::metadata(file)?)
 }
 
 fn write_and_rename(file: &Path, old: &str, new: &str, metadata: &Metadata) -> io::Result<()> {

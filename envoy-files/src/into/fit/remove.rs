@@ -1,13 +1,16 @@
 //! Runs `envoy-config --remove`: takes Latchkey out of one listener or all, and tells the user what
 //! is left to do.
 
-use super::fit::fit;
-use super::listeners::ensure_bootstrap;
-use super::request::{IntoError, IntoRequest, Removed};
+use std::iter;
+use std::path::Path;
+
+use super::fit;
 use crate::input::{Document, InputError};
+use crate::into::listeners::ensure_bootstrap;
+use crate::into::request::{IntoError, IntoRequest, Removed};
 use crate::read::{Gateway, HEADER_REMOVAL};
 use crate::removal::{self, Removal};
-use crate::source::Source;
+use crate::source::{FOLDER, Source};
 
 /// How many of the lines that still name Latchkey a message lists.
 const LINES_MAX: usize = 10;
@@ -23,6 +26,8 @@ pub fn remove(
 ) -> Result<Removed, IntoError> {
     let old = Source::new(envoy, resources)?;
     ensure_bootstrap(&old)?;
+    let has_folder = !old.stubs.is_empty();
+    let old = old.gathered()?;
     let gateway = Gateway::new(&envoy.name, &old.yaml);
     let guards = gateway.guards();
     gateway.ensure_readable()?;
@@ -63,11 +68,19 @@ pub fn remove(
 
     if listener.is_some() {
         // The other filters decide which of the shared parts are still needed.
-        let (rest, _) = fit(&old, &new, &IntoRequest::default())?;
+        let (rest, _) = fit(&old, &new, &IntoRequest::for_same_listeners(None))?;
         return Ok(Removed { text: rest.text, resources: rest.resources, reasons });
     }
 
-    reasons.extend(new.files.iter().filter_map(leftovers));
+    let is_ours =
+        |file: &&Document| Path::new(&file.name).parent().is_some_and(|it| it.ends_with(FOLDER));
+    let of_user = new.files[1..].iter().filter(|file| !has_folder || !is_ours(file));
+    reasons.extend(iter::once(new.file()).chain(of_user).filter_map(leftovers));
+    if has_folder {
+        reasons.push(format!(
+            "Once Envoy has restarted, it needs none of our files in the folder `{FOLDER}`."
+        ));
+    }
     Ok(Removed { text: new.file().text.clone(), resources: new.files[1..].to_vec(), reasons })
 }
 
