@@ -1,4 +1,4 @@
-// Pays an order once, however often you start it. For Rust 1.95 or later, with latchkey-client, anyhow,
+// Pays an order once, however often you start it. For Rust 1.100 or later, with latchkey-client, anyhow,
 // reqwest 0.13, reqwest-middleware 0.5, tempfile, tokio (macros, rt) and uuid (v4).
 //
 //     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' cargo run

@@ -45,7 +45,6 @@ mod up;
 mod upstream;
 
 /// Runs this process's command.
-#[must_use]
 pub fn main() -> ExitCode {
     // A server starts this program again, with limits on memory and time, to read an uploaded file.
     if let Some(code) = latchkey_admin_api::run_as_file_reader() {

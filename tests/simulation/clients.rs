@@ -155,7 +155,7 @@ impl World {
         }
         let Key { name, order, card, is_unsent, .. } = &self.ledger.keys[self.ledger.tabs[tab].key];
         let Order { client, number, .. } = &self.ledger.orders[*order];
-        let mut request = Model::post(path, Some(name.as_str()).filter(|_| !is_unsent));
+        let mut request = Model::post(path, (!is_unsent).then_some(name.as_str()));
         request.request.push(pair("x-request-id", name.as_bytes()));
         request.request.push(pair("x-client", client.as_bytes()));
         request.request.push(pair("content-type", b"application/json"));

@@ -9,7 +9,7 @@ use latchkey_core::config::{ADVICE_ON_503, Config, Execute, OnStateFailure, Rule
 use latchkey_core::record::OnAmbiguous;
 
 use crate::node::Node;
-use crate::read::{Case, Gateway, Inner, Route, http_options};
+use crate::read::{Case, Gateway, Inner, Route, draws_cluster, http_options};
 use crate::rules::execute_cluster;
 
 /// A difference that we accept.
@@ -101,7 +101,8 @@ pub const DIFFERENCES: &[Difference] = &[
         id: "log-cluster",
         what: "The access log can name the wrong weighted cluster.",
         concerns: |guarded| {
-            guarded.is_detached() && guarded.has("access_log") && guarded.has("weighted_clusters")
+            let mut all = guarded.settings.iter().filter_map(|node| node.at("weighted_clusters"));
+            guarded.is_detached() && guarded.has("access_log") && all.any(|it| draws_cluster(&it))
         },
     },
     Difference {

@@ -3,12 +3,10 @@
 
 use std::ops::Range;
 
-use serde_saphyr::granit_parser::ScalarStyle;
-
 use super::BYTE_ORDER_MARK;
 use super::lines::Lines;
 use super::path::Step;
-use super::syntax::{Child, Kind, Layout, Syntax};
+use super::syntax::{Child, Kind, Layout, Quotes, Syntax};
 use crate::yaml::Yaml;
 
 /// Where a string stands in a text.
@@ -39,9 +37,9 @@ pub(crate) fn string_at(text: &str, steps: &[Step]) -> Option<StringPlace> {
     let mark = text.len() - body.len();
 
     let Syntax { kind, content, .. } = Piece::whole(body, &root).at(steps)?.syntax;
-    let Kind::Scalar(style) = kind else { return None };
+    let Kind::Scalar(quotes) = kind else { return None };
     let range = content.start + mark..content.end + mark;
-    Some(StringPlace { range, is_literal: *style == ScalarStyle::Literal })
+    Some(StringPlace { range, is_literal: *quotes == Quotes::Literal })
 }
 
 /// The smallest pieces of `wanted` that `text` spells in another way. Both have the same value.

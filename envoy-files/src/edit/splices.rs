@@ -9,12 +9,11 @@
 use std::ops::Range;
 
 use serde_json::Value;
-use serde_saphyr::granit_parser::ScalarStyle;
 
 use super::draft::{Content, Draft};
 use super::lines::Lines;
 use super::render::{DASH_WIDTH, Style, double_quoted, new_line, single_quoted};
-use super::syntax::{Child, Kind, Layout, Syntax};
+use super::syntax::{Child, Kind, Layout, Quotes, Syntax};
 
 /// How our own comments begin. Only such a comment is deleted with the member below it.
 const OWN_COMMENT: &str = "# Latchkey";
@@ -295,9 +294,9 @@ impl<'a> Splices<'a> {
 /// A new string of one line, in the quotes of the old one.
 fn quoted_like(old: &Syntax, draft: &Draft) -> Option<String> {
     let Content::Scalar(Value::String(string)) = &draft.content else { return None };
-    if old.kind == Kind::Scalar(ScalarStyle::SingleQuoted) {
+    if old.kind == Kind::Scalar(Quotes::Single) {
         return single_quoted(string);
     }
-    let fits = old.kind == Kind::Scalar(ScalarStyle::DoubleQuoted) && !string.contains('\n');
+    let fits = old.kind == Kind::Scalar(Quotes::Double) && !string.contains('\n');
     fits.then(|| double_quoted(string))
 }

@@ -34,10 +34,21 @@ pub(super) struct Anchor {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    Scalar(ScalarStyle),
+    Scalar(Quotes),
     Alias(AnchorId),
     List(Layout),
     Map(Layout),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Quotes {
+    None,
+    Single,
+    Double,
+    /// A block after `|`.
+    Literal,
+    /// A block after `>`.
+    Folded,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,7 +109,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn document(&mut self) -> Option<Syntax> {
         loop {
-            if let (Event::DocumentStart(explicit, _), span) = self.events.next()? {
+            if let (Event::DocumentStart { explicit, .. }, span) = self.events.next()? {
                 self.at = if explicit { span.byte_range()?.end } else { 0 };
                 let (event, span) = self.events.next()?;
                 return self.value(&event, span);
@@ -109,16 +120,19 @@ impl Reader<'_> {
     fn value(&mut self, event: &Event<'_>, span: Span) -> Option<Syntax> {
         let span = span.byte_range()?;
 
-        let (kind, anchor_id, has_tag) = if let Event::Scalar(_, style, anchor, tag) = event {
-            (Kind::Scalar(*style), *anchor, tag.is_some())
-        } else if let Event::SequenceStart(style, anchor, tag) = event {
-            (Kind::List(layout_of(style, &span)), *anchor, tag.is_some())
-        } else if let Event::MappingStart(style, anchor, tag) = event {
-            (Kind::Map(layout_of(style, &span)), *anchor, tag.is_some())
-        } else if let Event::Alias(anchor) = event {
-            (Kind::Alias(*anchor), NO_ANCHOR, false)
-        } else {
-            return None;
+        #[expect(clippy::wildcard_enum_match_arm, reason = "no other event starts a value")]
+        let (kind, anchor_id, has_tag) = match event {
+            Event::Scalar { style, anchor_id, tag, .. } => {
+                (Kind::Scalar(quotes_of(style)), *anchor_id, tag.is_some())
+            }
+            Event::SequenceStart { style, anchor_id, tag, .. } => {
+                (Kind::List(layout_of(style, &span)), *anchor_id, tag.is_some())
+            }
+            Event::MappingStart { style, anchor_id, tag, .. } => {
+                (Kind::Map(layout_of(style, &span)), *anchor_id, tag.is_some())
+            }
+            Event::Alias { anchor_id, .. } => (Kind::Alias(*anchor_id), NO_ANCHOR, false),
+            _ => return None,
         };
 
         let first_token = self.lines.next_token(self.at);
@@ -127,8 +141,8 @@ impl Reader<'_> {
         let mut start = self.lines.next_token(self.at);
         let mut children = Vec::new();
         match kind {
-            Kind::Scalar(ScalarStyle::Plain) if span.is_empty() => start = self.at,
-            Kind::Scalar(ScalarStyle::Literal | ScalarStyle::Folded) => {
+            Kind::Scalar(Quotes::None) if span.is_empty() => start = self.at,
+            Kind::Scalar(Quotes::Literal | Quotes::Folded) => {
                 self.at = self.end_of_block_string(start, span.end)?;
             }
             Kind::Scalar(_) | Kind::Alias(_) => self.at = span.end,
@@ -186,7 +200,7 @@ impl Reader<'_> {
             if layout == Layout::Flow {
                 self.take(',');
             }
-            if matches!(event, Event::SequenceEnd | Event::MappingEnd) {
+            if matches!(event, Event::SequenceEnd { .. } | Event::MappingEnd { .. }) {
                 if layout == Layout::Flow {
                     self.take(']').or_else(|| self.take('}'))?;
                 }
@@ -211,8 +225,10 @@ impl Reader<'_> {
             self.take('?');
         }
         self.value(key, span)?;
-        let name = if let Event::Scalar(name, ..) = key { Some(name.to_string()) } else { None };
-        let merges = matches!(key, Event::Scalar(name, ScalarStyle::Plain, ..) if name == "<<");
+        let name =
+            if let Event::Scalar { value, .. } = key { Some(value.to_string()) } else { None };
+        let merges = name.as_deref() == Some("<<")
+            && matches!(key, Event::Scalar { style: ScalarStyle::Plain { .. }, .. });
         let after_sign = self.take(':');
         let (event, span) = self.events.next()?;
         Some(Child { name, merges, start, after_sign, value: self.value(&event, span)? })
@@ -225,11 +241,21 @@ impl Reader<'_> {
     }
 }
 
+const fn quotes_of(style: &ScalarStyle) -> Quotes {
+    match style {
+        ScalarStyle::SingleQuoted { .. } => Quotes::Single,
+        ScalarStyle::DoubleQuoted { .. } => Quotes::Double,
+        ScalarStyle::Literal { .. } => Quotes::Literal,
+        ScalarStyle::Folded { .. } => Quotes::Folded,
+        ScalarStyle::Plain { .. } | _ => Quotes::None,
+    }
+}
+
 /// `bracket` is the range of the opening bracket, and is empty if there is none.
 fn layout_of(style: &StructureStyle, bracket: &Range<usize>) -> Layout {
     match style {
-        StructureStyle::Block => Layout::Block,
         StructureStyle::Flow if bracket.is_empty() => Layout::Pair,
         StructureStyle::Flow => Layout::Flow,
+        StructureStyle::Block | _ => Layout::Block,
     }
 }

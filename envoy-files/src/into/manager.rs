@@ -95,6 +95,9 @@ pub(super) fn plan(
         if !request.is_live {
             clusters::close_idle_connections(target, reach, plan);
         }
+        if *mode == Mode::Inner && !request.is_live {
+            inner::weights::plan(target, reach, plan);
+        }
         if *mode == Mode::Direct {
             clusters::prepare_direct_calls(target, reach, plan);
         }

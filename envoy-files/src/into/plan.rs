@@ -56,6 +56,8 @@ pub(super) struct Plan {
     pub(super) has_several_chains: bool,
     /// The listeners that route a rule's requests but get no filter, as a sentence names them.
     pub(super) unguarded_listeners: Vec<String>,
+    /// The paths of the connection managers that get a header for their weighted clusters.
+    pub(super) drawing_managers: BTreeSet<String>,
     /// The internal listeners of the new file.
     pub(super) inner: Vec<InternalListener>,
     /// The clusters of the state endpoint in the new file.

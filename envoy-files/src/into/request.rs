@@ -118,7 +118,7 @@ pub enum IntoError {
     Input(InputError),
     /// Latchkey cannot be added safely. Each finding is an error, with its line in the user's file
     /// and the way out.
-    Refused(Findings),
+    Refused(Box<Findings>),
 }
 
 impl From<InputError> for IntoError {

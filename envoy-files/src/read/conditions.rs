@@ -4,7 +4,7 @@
 //! an input without clearing that cache does so *silently*: the request keeps a route that it would
 //! no longer match. Each function `by_…` says whether one type of filter changes an input.
 
-use super::{Filter, Route};
+use super::{DRAW, Filter, Route};
 use crate::node::Node;
 
 const CLEAR_ROUTE_CACHE: &str = "clear_route_cache";
@@ -94,7 +94,9 @@ impl<'a> Route<'a> {
         add("match.filter_state", "key", &|name| Input::State(name.to_owned()));
 
         for field in ["route.cluster_header", "route.weighted_clusters.header_name"] {
-            if let (Some(name), Some(node)) = (self.node.text(field), self.node.at(field)) {
+            if let (Some(name), Some(node)) = (self.node.text(field), self.node.at(field))
+                && name != DRAW
+            {
                 inputs.push((header(name), node));
             }
         }

@@ -20,6 +20,9 @@ pub(crate) const RESTORE: &str = "latchkey_context_restore";
 /// The filter before the carriers, which makes Envoy choose the route again.
 pub(crate) const ROUTE_REFRESHER: &str = "latchkey_route";
 
+/// The header with a request's number for weighted clusters, and the extension that sets it.
+pub(crate) const DRAW: &str = "latchkey-draw";
+
 /// The filter that `--into` adds to a cluster, to remove `x-envoy-internal`.
 pub(crate) const NOT_INTERNAL: &str = "latchkey_not_internal";
 

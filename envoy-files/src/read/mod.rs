@@ -39,14 +39,14 @@ pub(crate) use cluster::{
 pub(crate) use conditions::{Changes, Input, removes_token};
 pub(crate) use control_plane::{ControlPlane, SIDECAR_LISTENER};
 pub(crate) use filter::{
-    CARRIER_BEFORE, CARRIERS_AFTER, CARRIERS_BEFORE, Filter, GIVEN_ROUTE_NAME, HEADER_REMOVAL,
-    NOT_INTERNAL, REPLY_MAPPER, RESTORE, ROUTE_REFRESHER, START_V8,
+    CARRIER_BEFORE, CARRIERS_AFTER, CARRIERS_BEFORE, DRAW, Filter, GIVEN_ROUTE_NAME,
+    HEADER_REMOVAL, NOT_INTERNAL, REPLY_MAPPER, RESTORE, ROUTE_REFRESHER, START_V8,
 };
 pub(crate) use guard::Guard;
 pub(crate) use hosts::VirtualHosts;
 pub(crate) use manager::{Manager, is_set};
 pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
-pub(crate) use routes::{RULE, Route, Traffic};
+pub(crate) use routes::{RULE, Route, Traffic, draws_cluster};
 pub(crate) use routing::{Choice, Handling, Routing, handling, handlings};
 pub(crate) use script::plain_code;
 pub(crate) use spellings::Dots;

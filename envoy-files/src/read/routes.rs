@@ -192,3 +192,9 @@ fn only_responds_to_upgrades(route: &Node<'_>) -> bool {
     };
     route.get("route").is_none() && route.items("match.headers").iter().any(is_upgrade)
 }
+
+/// Whether these `weighted_clusters` choose by chance, and so anew in each listener.
+pub(crate) fn draws_cluster(weights: &Node<'_>) -> bool {
+    let has_choice = weights.items("clusters").len() > 1;
+    has_choice && weights.get("header_name").is_none() && !weights.is_true("use_hash_policy")
+}

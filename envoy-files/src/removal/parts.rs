@@ -9,7 +9,7 @@ use crate::checks::EARLY;
 use crate::edit::{Change, Step, path_of_steps};
 use crate::node::Node;
 use crate::read::{
-    GIVEN_ROUTE_NAME, Gateway, HEADER_REMOVAL, Manager, NOT_INTERNAL, REPLY_MAPPER, START_V8,
+    DRAW, GIVEN_ROUTE_NAME, Gateway, HEADER_REMOVAL, Manager, NOT_INTERNAL, REPLY_MAPPER, START_V8,
     http_options, is_generated,
 };
 
@@ -51,7 +51,10 @@ fn in_manager<'a>(gateway: &Gateway<'a>, manager: &Manager<'a>) -> Vec<Node<'a>>
         node.text(field).is_some_and(|text| text.starts_with(start))
     };
     let removals = manager.node.items(EARLY).into_iter();
-    ours.extend(removals.filter(|extension| starts(extension, "name", HEADER_REMOVAL)));
+    let is_ours = |extension: &Node<'_>| {
+        starts(extension, "name", HEADER_REMOVAL) || extension.text("name") == Some(DRAW)
+    };
+    ours.extend(removals.filter(is_ours));
     let mappers = manager.node.items("local_reply_config.mappers").into_iter();
     ours.extend(
         mappers.filter(|mapper| starts(mapper, "filter.extension_filter.name", REPLY_MAPPER)),

@@ -55,7 +55,7 @@ fn run_with(envoy: &Document, resources: &Document, request: IntoRequest) -> Fit
 
 fn refusals(result: Result<Fitted, IntoError>) -> Findings {
     let Err(IntoError::Refused(findings)) = result else { panic!("{result:?}") };
-    findings
+    *findings
 }
 
 /// A filter that calls directly, although its user has not asked for that.

@@ -172,7 +172,7 @@ impl Verifier {
 /// An authority that cannot be parsed counts as constrained.
 fn has_no_name_constraints(authority: &CertificateDer<'_>) -> bool {
     let Ok(certificate) = Certificate::from_der(authority) else { return false };
-    matches!(certificate.tbs_certificate.get::<NameConstraints>(), Ok(None))
+    matches!(certificate.tbs_certificate().get_extension::<NameConstraints>(), Ok(None))
 }
 
 impl ServerCertVerifier for Verifier {
@@ -226,10 +226,9 @@ impl ServerCertVerifier for Verifier {
 /// name, if it has no alternative name of the host's kind, or with an IP address in the place of a
 /// DNS name.
 fn has_legacy_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
-    let Ok(Certificate { tbs_certificate: fields, .. }) = Certificate::from_der(certificate) else {
-        return false;
-    };
-    let Ok(extension) = fields.get::<SubjectAltName>() else { return false };
+    let Ok(certificate) = Certificate::from_der(certificate) else { return false };
+    let fields = certificate.tbs_certificate();
+    let Ok(extension) = fields.get_extension::<SubjectAltName>() else { return false };
     let alternatives = extension.map(|(_critical, names)| names.0).unwrap_or_default();
     let text = host.to_str();
     let is_address = matches!(host, ServerName::IpAddress(_));
@@ -243,7 +242,7 @@ fn has_legacy_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> b
         return false;
     }
 
-    let mut attributes = fields.subject.0.iter().flat_map(|part| part.0.iter());
+    let mut attributes = fields.subject().iter();
     let Some(common_name) = attributes.find(|attribute| attribute.oid == COMMON_NAME) else {
         return false;
     };

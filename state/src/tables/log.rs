@@ -224,7 +224,7 @@ impl Log {
         let now = self.side_data.moment().now.0;
         let last_number = &self.side_data.remembered().last_log_number;
 
-        let updated = last_number.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |last| {
+        let updated = last_number.try_update(Ordering::SeqCst, Ordering::SeqCst, |last| {
             Some(number_after(last, now) + count - 1)
         });
         // The update never fails, and returns the number that was the last one before it.

@@ -110,7 +110,8 @@ impl Day {
             Fault::StoreIsFull,
             Fault::StoreIsAway,
         ];
-        let fault = Some(pick(random, &faults)).filter(|_| random.u8(..3) > 0);
+        let fault = pick(random, &faults);
+        let fault = (random.u8(..3) > 0).then_some(fault);
         let mut noise = Vec::new();
         for kind in [
             Noise::Scanner,
@@ -127,7 +128,8 @@ impl Day {
             let rate = (per_s * pick(random, &[0.3, 1.0, 4.0])).min(3.0);
             noise.extend(random.bool().then_some((kind, start_s, rate)));
         }
-        let rollout_at_s = Some(random.u64(turn_at_s / 4..turn_at_s / 2)).filter(|_| random.bool());
+        let rollout_at_s = random.u64(turn_at_s / 4..turn_at_s / 2);
+        let rollout_at_s = random.bool().then_some(rollout_at_s);
         let refunds_per_s = pick(random, &[0.0, (3.0 * per_s).min(2.0)]);
         let observes = fault.is_none_or(|fault| fault == service) && random.clone().u8(..4) == 0;
         let can_be_partial = matches!(fault, Some(Fault::Header(..) | Fault::Operation));

@@ -245,7 +245,7 @@ pub(crate) fn read(records: &[u8]) -> Result<Content, String> {
                 let lines = &mut sheets.last_mut().ok_or_else(invalid)?.lines;
                 if let Some(previous) = lines.last_mut() {
                     // Free the vector's spare capacity, because the limits count only real cells.
-                    previous.cells = previous.cells.drain(..).collect();
+                    previous.cells.shrink_to_fit();
                 }
                 lines.push(Line { number, cells: Vec::new() });
             }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
-use crate::read::{Input, Route};
+use crate::read::{DRAW, Input, Route};
 use crate::rules::client_headers;
 
 /// Each fingerprint has these headers, and the pseudo-headers such as `:path`.
@@ -101,7 +101,9 @@ fn selectors<'a>(case: &Case<'a>, route: &Route<'a>, routes: &[Route<'a>]) -> Ve
         "route.weighted_clusters.header_name",
         "route.host_rewrite_header",
     ];
-    all.extend(fields.iter().filter_map(|field| Selector::header(&route.node, field)));
+    // Our own header stands for chance, which no client controls.
+    let fields = fields.iter().filter(|field| route.node.text(field) != Some(DRAW));
+    all.extend(fields.filter_map(|field| Selector::header(&route.node, field)));
     for weighted in route.node.items("route.weighted_clusters.clusters") {
         all.extend(Selector::header(&weighted, "cluster_header"));
     }

@@ -101,7 +101,7 @@ fn fit_with(
 
     let (rules, filter) = match plan.first_filter {
         Some(first) if plan.refusals.all().is_empty() => first,
-        Some(_) | None => return Err(IntoError::Refused(plan.refusals)),
+        Some(_) | None => return Err(IntoError::Refused(Box::new(plan.refusals))),
     };
 
     let names: Vec<String> = plan.inner.iter().map(|listener| listener.name.clone()).collect();
@@ -121,7 +121,7 @@ fn fit_with(
         refusals.add(finding.lint, place, &finding.what, format!("{}{way_out}", finding.instead));
     }
     if !refusals.all().is_empty() {
-        return Err(IntoError::Refused(refusals));
+        return Err(IntoError::Refused(Box::new(refusals)));
     }
 
     let mut reasons = plan.reasons;

@@ -7,6 +7,7 @@
 
 mod logs;
 mod names;
+pub(super) mod weights;
 
 use std::collections::BTreeSet;
 

@@ -157,7 +157,7 @@ impl Installed {
             refusals.push(finding);
         }
         if !refusals.all().is_empty() {
-            return Err(IntoError::Refused(refusals));
+            return Err(IntoError::Refused(Box::new(refusals)));
         }
 
         // Only `resume` ends the pause of a path, whatever the new rules say.
@@ -190,7 +190,7 @@ impl Installed {
         let gateway = Gateway::new(&self.source.file().name, &self.source.yaml);
         let plan = listeners::plan(&gateway, &self.source, request, None)?;
         if !plan.refusals.all().is_empty() {
-            return Err(IntoError::Refused(plan.refusals));
+            return Err(IntoError::Refused(Box::new(plan.refusals)));
         }
         Ok((old.changed(&plan.changes)?, plan.reasons))
     }

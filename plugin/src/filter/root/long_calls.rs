@@ -60,7 +60,7 @@ impl LongCalls {
     pub(super) fn exchange(&mut self, host: &dyn Host, calls: usize) -> usize {
         let own = Entry { root: self.published.root, calls: calls as u64, unix_s: host.unix_s() };
         let (bytes, version) = host.shared_data(NAME);
-        let stored: Vec<_> = bytes.chunks_exact(ENTRY_BYTES).filter_map(Entry::decode).collect();
+        let stored: Vec<_> = bytes.chunks(ENTRY_BYTES).filter_map(Entry::decode).collect();
 
         let mut others = stored.clone();
         others

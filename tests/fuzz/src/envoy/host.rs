@@ -403,7 +403,7 @@ impl Host for Envoy {
 
     fn open_stream(&self, _: &str, _: &str, _: Option<&str>) -> Option<u32> {
         let Running::Root(root) = self.running.get() else { panic!("this is a root's to do") };
-        let token = Some(self.fresh_id()).filter(|_| !self.faults.get().dispatch)?;
+        let token = (!self.faults.get().dispatch).then(|| self.fresh_id())?;
         self.state_streams.borrow_mut().insert(token, StateStream { root, next: Next::EmptyReply });
         Some(token)
     }

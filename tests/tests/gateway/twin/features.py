@@ -95,7 +95,7 @@ def aggregate(name):
 
 
 CHOICE_OF_HOSTS = [
-    Feature("canary", MANY, rows=("log-cluster",), second="b", is_random=True, action={"weighted_clusters": {"clusters": [
+    Feature("canary", MANY, second="b", is_random=True, action={"weighted_clusters": {"clusters": [
         {"name": "canary", "weight": 1}, {"name": "canary-2", "weight": 1},
     ]}}),
     Feature("weights_by_header", OK * 6, second="b", headers={"x-user": "{n}"}, action={"weighted_clusters": {

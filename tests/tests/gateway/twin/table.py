@@ -32,7 +32,6 @@ IF_NAMED = {
     "counters": r"counter\..*(upstream_rq_(503|5xx|completed|retry.*))|.*x-envoy-attempt-count|log\.retries_exhausted",
     "log-line": r"log\.has_second_line",
     "log-gaps": r"log\.(host|flags|details|time)",
-    "log-cluster": r"log\.cluster",
     "traces": r"log\.trace|service\.header\.tracestate",
     "cookies": r"client\.header\.set-cookie",
     "connections": r"service\.header\.\(new connection\)",
@@ -51,6 +50,8 @@ IF_PRINTED = {
 
 # The features must show all other rows.
 SHOWN_BY_EVENTS = {"store"}
+# The twins have no routes by RDS, and `--into` prevents this in all others.
+ONLY_WITH_RDS = {"log-cluster"}
 
 
 def judge(before, after, rows, printed):
@@ -72,7 +73,7 @@ def judge(before, after, rows, printed):
 
 
 def rows_without_case(features):
-    named = {row for feature in features for row in feature.rows} | SHOWN_BY_EVENTS
+    named = {row for feature in features for row in feature.rows} | SHOWN_BY_EVENTS | ONLY_WITH_RDS
     return [f"the row `{row}` has no case" for row in LINES if row not in named]
 
 
