@@ -26,11 +26,14 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with:
+          python-version-file: .python-version
       - run: .ci/prepare tests
       - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: ~/.cache/latchkey
-          key: ${{ matrix.lane }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', 'xtask/pins/**', 'xtask/src/tools/**', 'latchkey/src/up/envoy.pip.txt') }}
+          key: ${{ matrix.lane }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', '.python-version', 'xtask/pins/**', 'xtask/src/tools/**', 'latchkey/src/up/envoy.pip.txt') }}
       - run: .ci/run ${{ matrix.lane }}
 
   # The README may promise a Mac once this job has passed.

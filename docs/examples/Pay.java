@@ -1,4 +1,4 @@
-// Pays an order once, however often you start it. For Java 17 or later.
+// Pays an order once, however often you start it. For Java 25 or later.
 //
 //     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' java Pay.java
 //

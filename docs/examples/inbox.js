@@ -410,7 +410,7 @@ function transaction(db, work) {
 
 function* sqliteTransaction(db, work) {
   const sql = (text, ...values) => db.prepare(text).get(...values);
-  // By default, node:sqlite does not wait for another process. Node.js 22.13 has no option `timeout` yet.
+  // A database that was opened without the option `timeout` would not wait for another process.
   if (sql("PRAGMA busy_timeout").timeout === 0) sql("PRAGMA busy_timeout = 5000");
   try {
     db.exec("BEGIN IMMEDIATE");

@@ -1,4 +1,4 @@
-// Pays an order once, however often you start it. For Go 1.19 or later.
+// Pays an order once, however often you start it. For Go 1.27 or later.
 //
 //	go build pay.go
 //	PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' ./pay
@@ -15,8 +15,7 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"math"
-	random "math/rand"
+	random "math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -33,7 +32,6 @@ var client = http.Client{
 }
 
 func main() {
-	random.Seed(time.Now().UnixNano()) // Go 1.20 and later do this for you.
 	url, order, body := os.Getenv("PAY_URL"), os.Getenv("PAY_ORDER"), os.Getenv("PAY_BODY")
 	if url == "" || order == "" || body == "" {
 		log.Fatal("Set PAY_URL, PAY_ORDER and PAY_BODY")
@@ -94,13 +92,10 @@ func resultOf(response *http.Response, text string) string {
 
 // storedKey stores the order with a new key, unless it exists. In a database, insert a row with a unique order id.
 func storedKey(order, body string) (string, error) {
-	key := make([]byte, 16)
-	if _, err := rand.Read(key); err != nil {
-		return "", err
-	}
-	draft := fmt.Sprintf("%s.%x", order, key)
+	key := rand.Text()
+	draft := order + "." + key
 	defer os.Remove(draft)
-	if err := os.WriteFile(draft, fmt.Appendf(nil, "%x\n%d\n%s", key, time.Now().Unix(), body), 0o600); err != nil {
+	if err := os.WriteFile(draft, fmt.Appendf(nil, "%s\n%d\n%s", key, time.Now().Unix(), body), 0o600); err != nil {
 		return "", err
 	}
 	if err := sync(draft); err != nil {
@@ -137,7 +132,7 @@ func pay(url, key, body string) (*http.Response, string, error) {
 	deadline := time.Now().Add(seconds("PAY_DEADLINE", 60)) // For all attempts.
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()
-	for pause := 0.25; ; pause = math.Min(2*pause, 10) {
+	for pause := 0.25; ; pause = min(2*pause, 10) {
 		wait := random.Float64() * pause
 		response, text, err := attempt(ctx, url, key, body)
 		if err != nil {
@@ -180,7 +175,7 @@ func shouldRetry(response *http.Response) bool {
 // retryAfter returns seconds.
 func retryAfter(value string) float64 {
 	if date, err := http.ParseTime(value); err == nil {
-		return math.Max(0, time.Until(date).Seconds())
+		return max(0, time.Until(date).Seconds())
 	}
 	number, _ := strconv.ParseUint(value, 10, 64)
 	return float64(number)

@@ -1,4 +1,4 @@
-// Pays an order once, however often you start it. For Node.js 20 or later.
+// Pays an order once, however often you start it. For Node.js 26 or later.
 //
 //     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' node pay.js
 //

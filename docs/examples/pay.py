@@ -1,4 +1,4 @@
-"""Pays an order once, however often you start it. For Python 3.11 or later, with httpx 0.29.
+"""Pays an order once, however often you start it. For Python 3.15 or later, with httpx 0.29.
 
     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' python3 pay.py
 

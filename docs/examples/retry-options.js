@@ -1,4 +1,4 @@
-// pay.js with axios 1.22 and axios-retry 4.5, or with got 14.6. Keep pay.js next to this file, and set its variables.
+// pay.js with axios 1.23 and axios-retry 4.5, or with got 16.4. Keep pay.js next to this file, and set its variables.
 //
 //     node retry-options.js axios
 //     node retry-options.js got
@@ -26,7 +26,7 @@ async function payWithAxios(url, headers, body, deadline) {
 }
 
 async function payWithGot(url, headers, body, deadline) {
-  const { default: got, HTTPError } = await import("got");
+  const { default: got, HTTPError } = require("got");
   const result = (response) => ({ status: response.statusCode, headers: response.headers, body: response.body });
   // Other errors can have half a response.
   const whole = (error) => (error instanceof HTTPError ? result(error.response) : undefined);

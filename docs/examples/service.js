@@ -26,8 +26,8 @@ async function postgres() {
 }
 
 async function sqlite() {
-  const db = new (require("node:sqlite").DatabaseSync)(database);
-  db.exec("PRAGMA busy_timeout = 5000;" + TABLE + PAYMENTS);
+  const db = new (require("node:sqlite").DatabaseSync)(database, { timeout: 5000 });
+  db.exec(TABLE + PAYMENTS);
   const pay = (order, amount) => (tx) => {
     const id = randomUUID();
     tx.prepare("INSERT INTO payments VALUES (?, ?, ?)").run(id, order, amount);

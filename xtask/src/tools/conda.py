@@ -16,7 +16,7 @@ CHANNEL = Channel("conda-forge").base_url.rstrip("/")
 
 
 def record(line: str) -> RepoDataRecord:
-    """Reads a line such as `linux-64/go-1.19.9-hee1de9a_1.conda SHA256`."""
+    """Reads a line such as `linux-64/nodejs-26.10.0-ha5cdc1e_0.conda SHA256`."""
     path, sha256 = line.split()
     platform, file = path.split("/")
     name, version, build = file.removesuffix(".conda").removesuffix(".tar.bz2").rsplit("-", 2)

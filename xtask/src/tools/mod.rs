@@ -14,6 +14,7 @@ mod debian;
 mod envoy;
 mod envoy_gateway;
 mod folder;
+mod go;
 mod maven;
 mod npm;
 mod python;
@@ -55,8 +56,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("compose", compose),
     ("control-plane", control_plane),
     ("envoy", envoy),
-    ("go", go),
-    ("go-1.26", recent_go),
+    ("go", go::go),
     ("grafana-sdk", grafana_sdk),
     ("grpc", || node_modules("grpc")),
     ("gunicorn", || python::modules("gunicorn")),
@@ -69,8 +69,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("mdbook", mdbook),
     ("mypy", mypy),
     ("nginx", nginx),
-    ("node-20", || node("node-20", "v20.")),
-    ("node-22", || node("node-22", "v22.13.")),
+    ("node", node),
     ("peer", peer),
     ("playwright", || python::modules("playwright")),
     ("postgres", postgres),
@@ -187,28 +186,19 @@ pub(crate) fn control_plane() -> Outcome<PathBuf> {
     conda::program("control-plane", "bin")
 }
 
-fn go() -> Outcome<PathBuf> {
-    let found = suitable("go", "version", |version| is_at_least(version, [1, 19]));
-    found.map_or_else(|| conda::program("go", "go/bin/go"), Ok)
-}
-
-/// A Go for Envoy Gateway, and for go-control-plane, which needs 1.24.
-fn recent_go() -> Outcome<PathBuf> {
-    let found = suitable("go", "version", |version| is_at_least(version, [1, 24]));
-    found.map_or_else(|| conda::program("go-1.26", "go/bin/go"), Ok)
-}
-
 /// The program `java`, with `javac` next to it.
 fn java() -> Outcome<PathBuf> {
-    let javac = suitable("javac", "--version", |version| is_at_least(version, [17, 0]));
+    let javac = suitable("javac", "--version", |version| is_at_least(version, [25, 0]));
     let found = javac.map(|javac| javac.with_file_name("java")).filter(|java| java.is_file());
     found.map_or_else(|| conda::program("java", "lib/jvm/bin/java"), Ok)
 }
 
-/// The tests run the manual's examples in the oldest Node.js that it names, so a newer one does not do.
-fn node(name: &str, line: &str) -> Outcome<PathBuf> {
-    let found = suitable("node", "--version", |version| version.starts_with(line));
-    found.map_or_else(|| conda::program(name, "bin/node"), Ok)
+fn node() -> Outcome<PathBuf> {
+    node_on_path().map_or_else(|| conda::program("node", "bin/node"), Ok)
+}
+
+fn node_on_path() -> Option<PathBuf> {
+    suitable("node", "--version", |version| is_at_least(version, [26, 0]))
 }
 
 /// Always the pinned one, since the modules of a build decide which configuration it accepts.
@@ -252,7 +242,7 @@ pub(crate) fn actionlint() -> Outcome<PathBuf> {
 
 pub(crate) fn mypy() -> Outcome<PathBuf> {
     const START: &str = "#!/bin/sh\nPYTHONPATH=$(dirname \"$0\") exec python3 -m mypy \"$@\"\n";
-    if let Some(found) = suitable("mypy", "--version", |version| version.starts_with("mypy 2.4.")) {
+    if let Some(found) = suitable("mypy", "--version", |version| version.starts_with("mypy 2.5.")) {
         return Ok(found);
     }
     let requirements = python::requirements("mypy")?;

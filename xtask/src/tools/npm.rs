@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::folder::{pins, step, write};
-use super::{conda, is_at_least, on_path, suitable};
+use super::{conda, node_on_path, on_path};
 use crate::Outcome;
 
 pub(super) const SOURCE: &str = "npm's registry";
@@ -26,11 +26,10 @@ pub(super) fn install(name: &str, folder: &Path) -> Outcome<PathBuf> {
 }
 
 fn node_and_npm() -> Outcome<(PathBuf, Command)> {
-    let node = suitable("node", "--version", |version| is_at_least(version, [20, 0]));
-    if let (Some(node), Some(npm)) = (node, on_path("npm")) {
+    if let (Some(node), Some(npm)) = (node_on_path(), on_path("npm")) {
         return Ok((node, Command::new(npm)));
     }
-    let node = conda::program("node-22", "bin/node")?;
+    let node = conda::program("node", "bin/node")?;
     let mut npm = Command::new(&node);
     npm.arg(node.with_file_name("npm"));
     Ok((node, npm))

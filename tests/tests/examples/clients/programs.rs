@@ -1,4 +1,4 @@
-//! The files of `docs/examples`, in the oldest versions that the page names.
+//! The files of `docs/examples`, in the versions that the page names.
 
 use std::cell::RefCell;
 use std::ffi::OsString;
@@ -21,7 +21,7 @@ use tokio::process::Child;
 use super::order::Verdict;
 use crate::tools::{Packages, output};
 
-const PACKAGES: Packages = Packages { libraries: "clients", node: "node-20" };
+const PACKAGES: Packages = Packages { libraries: "clients" };
 
 /// Halves the processor time of a start. No client needs certificates here, and loading them is slow.
 const JAVA_FLAGS: &str =
@@ -76,14 +76,14 @@ pub(super) enum Program {
 fn build() -> Result<Commands> {
     let examples = Path::new(ROOT).join("docs/examples");
     let (packages, built) = (PACKAGES.folder()?, PACKAGES.folder()?.join("built"));
-    let (java, go, node) = (fetched(&["java"])?, fetched(&["go"])?, fetched(&[PACKAGES.node])?);
+    let (java, go, node) = (fetched(&["java"])?, fetched(&["go"])?, fetched(&["node"])?);
     fs::create_dir_all(&built)?;
     // Node.js looks for modules above the file.
     for file in ["pay.js", "retry-options.js"] {
         fs::copy(examples.join(file), built.join(file))?;
     }
     let mut javac = Command::new(java.with_file_name("javac"));
-    javac.args(["-J-XX:TieredStopAtLevel=1", "--release", "17", "-d"]).arg(&built);
+    javac.args(["-J-XX:TieredStopAtLevel=1", "--release", "25", "-d"]).arg(&built);
     output(javac.arg(examples.join("Pay.java")))?;
     // With C code, a downloaded Go would look for the compiler that built it.
     output(

@@ -30,7 +30,7 @@ fn recipe(heading: &str) -> anyhow::Result<Command> {
     match heading {
         "Vendure" => {
             let modules = fetched(&["vendure"])?.join("node_modules");
-            command.arg(fetched(&["node-22"])?).env("NODE_PATH", modules)
+            command.arg(fetched(&["node"])?).env("NODE_PATH", modules)
         }
         "pretix" => command.arg("python3").env("PYTHONPATH", fetched(&["pretix"])?),
         _ => {

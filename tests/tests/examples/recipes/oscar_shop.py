@@ -1,6 +1,8 @@
 """django-oscar with one product. Only `handle_payment` is ours."""
 
+import datetime
 import os
+import sys
 from urllib.error import HTTPError
 from urllib.request import urlopen
 
@@ -70,6 +72,8 @@ settings.configure(
         "OPTIONS": {"context_processors": ["django.template.context_processors.request"]},
     }],
 )
+# The pinned Haystack imports `date` and `datetime` from this module, which Django no longer has.
+sys.modules["django.utils.datetime_safe"] = datetime
 django.setup()
 get_class("checkout.views", "PaymentDetailsView").handle_payment = handle_payment
 urlpatterns = [path("i18n/", include("django.conf.urls.i18n")), path("", include(apps.get_app_config("oscar").urls[0]))]

@@ -1,5 +1,6 @@
 """pretix with two tickets, of which the second is sold out. Our hook reports each saved or rejected order to the bank."""
 
+import json.decoder
 import os
 from contextlib import suppress
 from urllib.error import HTTPError
@@ -46,6 +47,8 @@ os.environ.update(
     PRETIX_DATABASE_NAME="postgres",
 )
 settings.EMAIL_BACKEND = "django.core.mail.backends.dummy.EmailBackend"
+# pretix removes NaN and Infinity from this table, which is read-only in Python 3.15.
+json.decoder._CONSTANTS = dict(json.decoder._CONSTANTS)
 django.setup()
 orders = import_string("pretix.api.views.order.EventOrderViewSet")
 dispatch, orders.dispatch = orders.dispatch, report_order

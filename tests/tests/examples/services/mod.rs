@@ -17,8 +17,8 @@ use latchkey_harness::postgres::PostgresServer;
 
 use crate::tools::Packages;
 
-/// The oldest versions that the page names.
-const PACKAGES: Packages = Packages { libraries: "services", node: "node-22" };
+/// The versions that the page names.
+const PACKAGES: Packages = Packages { libraries: "services" };
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/examples");
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/examples/services");
@@ -119,7 +119,7 @@ fn the_page_names_the_versions_that_run() {
     let pins = concat!(
         include_str!("../../../../xtask/pins/services.pip.txt"),
         include_str!("../../../../xtask/pins/services.npm/package.json"),
-        include_str!("../../../../xtask/pins/node-22.conda.txt"),
+        include_str!("../../../../xtask/pins/node.conda.txt"),
     );
     for (before_version, name) in [
         ("\ndjango==", "Django"),

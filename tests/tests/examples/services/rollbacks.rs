@@ -38,7 +38,7 @@ async fn django_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result
 async fn express_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<()> {
     let mut driver = driver("express_rollbacks").await?;
     driver.env("SNIPPET", snippet("docs/rollbacks.md", "Express", "js")?);
-    output(driver.arg(fetched(&[PACKAGES.node])?).arg("express_shop.js")).map(drop)
+    output(driver.arg(fetched(&["node"])?).arg("express_shop.js")).map(drop)
 }
 
 /// Rails comes from Debian's packages, which CONTRIBUTING.md lists for a release.

@@ -92,7 +92,7 @@ fn payments_follow_changes_in_files_with_routes_in_the_listener() -> anyhow::Res
 fn payments_follow_changes_of_go_control_plane() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let program = folder.path().join("ads");
-    let mut go = Command::new(fetched(&["go-1.26"])?);
+    let mut go = Command::new(fetched(&["go"])?);
     go.current_dir(Path::new(TESTS).join("twin/ads")).env("CGO_ENABLED", "0");
     output(go.args(["build", "-buildvcs=false", "-o"]).arg(&program))?;
 
@@ -111,7 +111,7 @@ fn deploys_and_outages_are_no_worse_for_stripes_sdk() -> anyhow::Result<()> {
     let postgres = postgres::create(folder.path(), store.port())?;
     let mut python =
         script("compare_events.py", vec![fetched(&["stripe"])?, fetched(&["gunicorn"])?])?;
-    python.arg("--node").arg(fetched(&["node-22"])?).arg("--nginx").arg(nginx);
+    python.arg("--node").arg(fetched(&["node"])?).arg("--nginx").arg(nginx);
     python.arg(format!("--store=postgres://postgres@{store}/postgres?sslmode=disable"));
     python.arg("--postgres").arg(postgres.get_program()).args(postgres.get_args());
     output(python.args(["-c", "fsync=off"])).map(drop)

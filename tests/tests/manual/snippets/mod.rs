@@ -69,7 +69,7 @@ fn the_smallest_rule_leaks_and_repeats_nothing() -> anyhow::Result<()> {
 fn real_sdks_get_the_result_of_a_slow_request_under_the_first_rule() -> anyhow::Result<()> {
     let libraries = fetched(&["libraries"])?;
     let mut tests = unittest(&["sdks"])?;
-    tests.env("NODE", fetched(&["node-22"])?).env("NODE_PATH", libraries.join("node_modules"));
+    tests.env("NODE", fetched(&["node"])?).env("NODE_PATH", libraries.join("node_modules"));
     output(tests.env("PYTHONPATH", with_pages(libraries)?)).map(drop)
 }
 

@@ -6,12 +6,11 @@ use std::process::{Command, Output};
 use anyhow::{Context as _, ensure};
 use latchkey_tests::tools::fetched;
 
-const LIBRARIES: Packages = Packages { libraries: "libraries", node: "node-22" };
+const LIBRARIES: Packages = Packages { libraries: "libraries" };
 
-/// Libraries for Python and Node.js, and the Node.js for them, by their names in `xtask/pins`.
+/// Libraries for Python and Node.js, by their name in `xtask/pins`.
 pub(crate) struct Packages {
     pub(crate) libraries: &'static str,
-    pub(crate) node: &'static str,
 }
 
 /// Python with the libraries of clients and senders.
@@ -41,7 +40,7 @@ impl Packages {
     }
 
     pub(crate) fn node(&self) -> anyhow::Result<Command> {
-        let mut node = Command::new(fetched(&[self.node])?);
+        let mut node = Command::new(fetched(&["node"])?);
         node.env("NODE_PATH", self.folder()?.join("node_modules"));
         Ok(node)
     }

@@ -9,7 +9,7 @@ const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/gateway/programs
 #[test]
 fn real_clients_get_what_each_status_code_means() -> anyhow::Result<()> {
     let tools = Tools::find()?;
-    let mut node = Command::new(fetched(&["node-22"])?);
+    let mut node = Command::new(fetched(&["node"])?);
     node.env("NODE_PATH", fetched(&["grpc"])?.join("node_modules"));
     node.arg(CASES).arg(&tools.latchkey).arg(&tools.filter).arg(&tools.envoy);
     output(&mut node).map(drop)
