@@ -39,7 +39,7 @@ remove_our_files() {
   local path
   for path in "$CARGO_TARGET_DIR"/* "$CARGO_TARGET_DIR"/debug/*; do
     case ${path#"$CARGO_TARGET_DIR/"} in
-      CACHEDIR.TAG | tools | debug | debug/build | debug/deps | wasm | dashboard | wasm32-*) ;;
+      CACHEDIR.TAG | tools | debug | debug/build | wasm | dashboard | wasm32-*) ;;
       *) rm -rf "$path" ;;
     esac
   done

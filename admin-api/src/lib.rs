@@ -95,6 +95,7 @@ pub use questions::answer::{
     Content, DoneResult, InvalidResult, ServiceReply, Statement, kind_of, printable,
 };
 pub use questions::counts::QuestionCount;
+pub use questions::lookup::{Found, Wanted, try_lookup};
 pub use questions::question::{Question, Questioner};
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
 pub use settings::{AdminSettings, Dashboard, ManualFiles, REDACTED, Rights, SsoSettings};
@@ -103,7 +104,7 @@ pub use settlements::{
 };
 #[cfg(feature = "simulated")]
 pub use webhooks::Network;
-pub use webhooks::{WebhookSecrets, WebhookSettings, WebhookUrl, host_of};
+pub use webhooks::{Lookup, WebhookSecrets, WebhookSettings, WebhookUrl, host_of};
 
 use auth::Access;
 use http::rate::Rates;

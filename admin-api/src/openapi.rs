@@ -5,11 +5,12 @@
 
 use std::sync::{Arc, LazyLock};
 
+use axum::http::StatusCode;
 use axum::{Json, Router};
 use latchkey_api::PREFIX;
 use latchkey_api::problem::Problem;
-use utoipa::openapi::OpenApi as Document;
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityScheme};
+use utoipa::openapi::{OpenApi as Document, RefOr};
 use utoipa::{Modify, OpenApi};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -138,6 +139,21 @@ async fn serve() -> Json<Document> {
 /// The document of this version.
 #[must_use]
 pub fn document() -> Document {
-    let (_router, document) = routes().split_for_parts();
+    let (_router, mut document) = routes().split_for_parts();
+    for path in document.paths.paths.values_mut() {
+        let methods = [&mut path.get, &mut path.post, &mut path.put, &mut path.delete];
+        for operation in methods.into_iter().flatten() {
+            for (status, response) in &mut operation.responses.responses {
+                // OpenAPI 3.1 requires a description, and utoipa leaves out an empty one.
+                if let RefOr::T(response) = response
+                    && response.description.is_empty()
+                {
+                    let status = status.parse::<StatusCode>().ok();
+                    let reason = status.and_then(|status| status.canonical_reason());
+                    reason.unwrap_or("Response").clone_into(&mut response.description);
+                }
+            }
+        }
+    }
     document
 }

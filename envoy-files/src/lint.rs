@@ -94,8 +94,8 @@ lints! {
         "Keys belong to a client. A renewed credential, a new request id or another address looks \
          like a new client, so a retry with it runs again."
         => "Name clients by something stable: `client.jwt_claim`, or a header that your \
-            authentication filter sets. If only your service can check the credential, [put it \
-            into the fingerprint](identify.md#your-service-checks-logins).";
+            authentication filter sets. If only your service can check the credential, [let the \
+            rule ask it who calls](identify.md#your-service-checks-logins).";
     ClientsAnonymous = ("clients-anonymous", Warning):
         "All clients without a name share their keys. One that guesses another's key can block it. \
          If neither sends a credential, it gets the other's response."
@@ -392,6 +392,12 @@ lints! {
          settings of the route."
         => "Execute through an internal listener that has your routes. `latchkey envoy-config \
             --into envoy.yaml` adds that listener.";
+    LoginSkipsRoute = ("login-skips-route", Error):
+        "The call that asks who a client is goes straight to the cluster, with the client's own \
+         headers. If only the route keeps a caller from choosing a name, that caller can get \
+         another's responses."
+        => "Change such headers in a `header_mutation` filter before Latchkey, and not on the \
+            route. If the route rewrites the host, set `client.host`.";
     DirectWithoutAddress = ("direct-without-address", Error):
         "The cluster takes its address from the client's connection. A direct attempt has none, so \
          every guarded request fails with 503."
@@ -462,8 +468,7 @@ lints! {
         "Every caller reaches your service, and can get the stored response of another by its key."
         => "Add an authentication filter before Latchkey, or require client certificates. You can \
             ignore this finding if only trusted callers can connect. If your service checks logins \
-            itself, [put the credential into the \
-            fingerprint](identify.md#your-service-checks-logins).";
+            itself, [let the rule ask it who calls](identify.md#your-service-checks-logins).";
     ClientForgeable = ("client-forgeable", Error):
         "Keys belong to a client. A client that can choose its name can get another's responses."
         => "Run `latchkey envoy-config --into` again, so that Envoy removes a caller's own header. \
@@ -704,8 +709,8 @@ lints! {
         "Without this extension Envoy cannot connect to its own internal listeners."
         => "Add `envoy.bootstrap.internal_listener` to `bootstrap_extensions`.";
     ClientsLookInternal = ("clients-look-internal", Warning):
-        "Envoy adds `x-envoy-internal: true` to direct attempts. If your service trusts this \
-         header, it trusts clients from the internet."
+        "Envoy adds `x-envoy-internal: true` to direct attempts, and to the call that asks who a \
+         client is. If your service trusts this header, it trusts clients from the internet."
         => "Remove the header in the `http_filters` of your service's cluster, as \
             `deploy/envoy.yaml` does.";
     HeaderLost = ("header-lost", Note):

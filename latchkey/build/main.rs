@@ -41,9 +41,9 @@ fn embed() -> Result<()> {
     }
 
     let workspace = Path::new("..").canonicalize()?;
-    // `out` is TARGET/PROFILE/build/PACKAGE/out. Each profile has its own lock, so TARGET can be
-    // shared.
-    let target = out.ancestors().nth(4).ok_or("OUT_DIR is not in a target folder")?;
+    // `out` is TARGET/PROFILE/build/PACKAGE/HASH/out. Each profile has its own lock, so TARGET can
+    // be shared.
+    let target = out.ancestors().nth(5).ok_or("OUT_DIR is not in a target folder")?;
     // The other flags are for this machine's processor and linker.
     let flags = env::var("CARGO_ENCODED_RUSTFLAGS")?;
     let flags = flags.split('\x1f').filter(|flag| flag.starts_with("--remap-path-prefix="));

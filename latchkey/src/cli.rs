@@ -96,6 +96,12 @@ pub enum OperatorCommand {
     #[command(subcommand, after_long_help = SERVER_HELP)]
     Keys(keys::KeysCommand),
 
+    /// Try a lookup in your API on one key, and change nothing
+    ///
+    /// Exits with 0 if the API shows the key's request as done, and otherwise with 1.
+    #[command(after_long_help = SERVER_HELP)]
+    LookupTest(Box<keys::lookup_test::LookupTestArguments>),
+
     /// Show whether you must act, and why
     ///
     /// The dashboard's overview and notifications give the same answer. The exit code is 0 if all is clear,
@@ -228,6 +234,7 @@ impl OperatorCommand {
     fn run(&self) -> Result<(), Failure> {
         match self {
             Self::Keys(command) => keys::run(command),
+            Self::LookupTest(arguments) => keys::lookup_test::run(arguments),
             Self::Status(server) => status::run(server),
             Self::Stats(arguments) => watch(&arguments.watched, || statistics::run(arguments)),
             Self::Conflicts(arguments) => watch(&arguments.watched, || conflicts::run(arguments)),

@@ -6,7 +6,7 @@ use clap::{Arg, Command};
 
 /// The commands by what you want to do. A test checks that each command is here once.
 pub const GROUPS: [(&str, &[&str]); 5] = [
-    ("Set up", &["up", "envoy-config", "check", "init", "serve", "ask-test"]),
+    ("Set up", &["up", "envoy-config", "check", "init", "serve", "ask-test", "lookup-test"]),
     ("Decide stuck keys", &["keys"]),
     (
         "See what happens",

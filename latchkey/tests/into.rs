@@ -245,9 +245,10 @@ fn standard_input_and_a_file_of_rules_give_the_same_as_flags() {
 }
 
 #[test]
-fn writing_keeps_every_earlier_version_and_a_second_run_writes_nothing() {
+fn writing_keeps_one_backup_and_a_second_run_writes_nothing() {
     let folder = Folder::new();
     assert_eq!(folder.succeed(&format!("{ADD} --write")).stdout, "");
+    assert_eq!(folder.read("envoy.yaml.bak"), ENVOY);
     let first_file = folder.read("envoy.yaml");
     let (rules_file, first_rules) = (folder.rules_file(), folder.rules());
     let written = [
@@ -265,8 +266,8 @@ fn writing_keeps_every_earlier_version_and_a_second_run_writes_nothing() {
     assert_eq!(folder.names(), written);
 
     folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
-    assert_eq!(folder.read("envoy.yaml.bak"), ENVOY);
-    assert_eq!(folder.read("envoy.yaml.bak.2"), first_file);
+    assert_eq!(folder.read("envoy.yaml.bak"), first_file);
+    assert_eq!(folder.names(), written);
     assert_eq!(folder.read(&rules_file), first_rules, "a running Envoy watches that file");
 }
 
@@ -280,7 +281,7 @@ fn two_envoy_files_in_one_directory_keep_their_own_rules_and_check_compares_them
 
     folder.succeed("--into envoy.yaml --observe --write");
     let mut check = Command::new(env!("CARGO_BIN_EXE_latchkey"));
-    check.args(["check", "--envoy", "envoy.yaml", "--against", "envoy.yaml.bak.2"]);
+    check.args(["check", "--envoy", "envoy.yaml", "--against", "envoy.yaml.bak"]);
     let found = run(check.current_dir(folder.0.path())).stdout;
     assert!(found.contains("keys-forgotten"), "{found}");
 }
@@ -307,7 +308,7 @@ fn an_update_keeps_the_filters_path_and_makes_no_second_secret() {
     folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
     let text = folder.read("envoy.yaml");
     assert!(["/opt/filter.wasm", "127.0.0.9", "/v1/refunds"].iter().all(|it| text.contains(it)));
-    assert_eq!(folder.names(), [".gitignore", "envoy.yaml", "envoy.yaml.bak", "envoy.yaml.bak.2"]);
+    assert_eq!(folder.names(), [".gitignore", "envoy.yaml", "envoy.yaml.bak"]);
 }
 
 #[test]
@@ -372,7 +373,8 @@ fn a_service_that_checks_logins_itself_is_led_to_its_field() {
     let add = "--into envoy.yaml --path /carts/{cart}/pay --once-per path:cart";
     for client in ["jwt-claim sub", "header authorization", "header x-client-id", "fixed shop"] {
         let notes = folder.run(&format!("{add} --client-{client}")).stderr;
-        assert!(notes.contains("fingerprint.headers"), "{notes}");
+        let field = if client == "fixed shop" { "fingerprint.headers" } else { r#""path": "/me""# };
+        assert!(notes.contains(field), "{notes}");
         assert_eq!(notes.contains("a stranger who"), client == "fixed shop", "{notes}");
     }
     let add = format!("{add} --credential header:authorization --credential cookie:id --write");

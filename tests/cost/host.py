@@ -59,6 +59,7 @@ class Host:
         imports = [wasmtime.Func(self.store, it.type, self.counted(it.name)) for it in module.imports]
         self.exports: Any = wasmtime.Instance(self.store, module, imports).exports(self.store)
         self.exports["_initialize"](self.store)
+        self.exports["main"](self.store, 0, 0)
         self.enter("proxy_on_context_create", ROOT, 0)
         if not self.enter("proxy_on_configure", ROOT, len(configuration)):
             raise SystemExit("the filter rejects its configuration")

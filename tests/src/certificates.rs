@@ -30,7 +30,7 @@ impl Authority {
         let name = format!("authority {}", COUNT.fetch_add(1, Ordering::Relaxed));
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Ok(Self(CertifiedIssuer::self_signed(params, KeyPair::generate()?)?))
+        Ok(Self(CertifiedIssuer::self_signed(params, new_key()?)?))
     }
 
     /// Its own certificate, PEM.
@@ -44,7 +44,7 @@ impl Authority {
     /// # Errors
     /// As [`Self::new`].
     pub fn issue(&self, subject: &str, names: Vec<SanType>) -> anyhow::Result<Certificate> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, subject);
         params.subject_alt_names = names;
@@ -67,4 +67,9 @@ pub fn dns(name: &str) -> anyhow::Result<SanType> {
 /// As [`dns`].
 pub fn uri(uri: &str) -> anyhow::Result<SanType> {
     Ok(SanType::URI(Ia5String::try_from(uri)?))
+}
+
+/// Envoy's clients offer only this curve by default.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }

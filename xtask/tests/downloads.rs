@@ -53,7 +53,10 @@ fn the_path_comes_first_except_in_ci_and_a_download_needs_its_pinned_hash() {
     assert_eq!(machine.tool(&["go"]), Ok(machine.0.join("go").display().to_string()));
     if cfg!(all(target_os = "linux", target_arch = "x86_64")) {
         let without_network = machine.tool_with_ci("true", &["go"]).unwrap_err();
-        assert!(without_network.contains("downloading go from the Go module proxy"), "{without_network}");
+        assert!(
+            without_network.contains("downloading go from the Go module proxy"),
+            "{without_network}"
+        );
     }
 
     machine.install("envoy", "exit 1");

@@ -167,5 +167,5 @@ fn describe_attempt(record: &Record, attempt: &Attempt, now: StoreTime) -> Strin
 }
 
 fn status_text(status: Option<u16>) -> String {
-    status.map_or_else(|| "No response.".to_owned(), |status| format!("Status {status}."))
+    status.map_or_else(|| "No full response.".to_owned(), |status| format!("Status {status}."))
 }

@@ -15,7 +15,7 @@ use latchkey_api::questions::KeyQuestions;
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::Standing;
-use latchkey_core::questions::{AskedRules, PATIENCE_US};
+use latchkey_core::questions::{AskedRule, AskedRules, PATIENCE_US};
 use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
 use latchkey_core::time::MINUTE_US;
 use latchkey_state::Moment;
@@ -77,15 +77,15 @@ impl<'a> View<'a> {
         record.needs_decision(self.moment.now, self.moment.resumed_at)
     }
 
-    /// Whether this server has an address for the key's rule.
-    fn has_address(&self, record: &Record) -> bool {
-        self.asked.find(&record.subject.namespace, &record.subject.rule).is_some()
+    /// Where this server asks about the key, or looks it up.
+    fn address(&self, record: &Record) -> Option<&AskedRule> {
+        self.asked.for_key(&record.subject)
     }
 
     fn is_address_missing(&self, record: &Record) -> bool {
         record.terms.on_ambiguous == OnAmbiguous::Ask
             && self.needs_decision(record)
-            && !self.has_address(record)
+            && self.address(record).is_none_or(|address| address.lookup.is_some())
     }
 
     /// Whether the key is stuck, and no gateway listens for a late answer that would decide it.
@@ -106,7 +106,7 @@ impl<'a> View<'a> {
         }
 
         let rule = &record.subject.rule;
-        let address = self.asked.find(&record.subject.namespace, rule);
+        let address = self.address(record);
         let stopped_because = questions.and_then(|questions| questions.stopped_because.clone());
         match (record.terms.on_ambiguous, address) {
             (OnAmbiguous::Ask, None) => Some(format!(
@@ -119,6 +119,11 @@ impl<'a> View<'a> {
                     .to_owned(),
             ),
             _ if stopped_because.is_some() => stopped_because,
+            (_, Some(address)) if address.lookup.is_some() => Some(
+                "Latchkey also looks the key up in your API, and resolves it if it is done. A \
+                 lookup never releases a key."
+                    .to_owned(),
+            ),
             (OnAmbiguous::Ask, Some(_)) => Some(format!(
                 "No answer has decided the key within {} minutes. Latchkey goes on asking once a \
                  minute.",
@@ -203,7 +208,7 @@ impl<'a> View<'a> {
             released: matches!(record.state, State::Retryable { released: true, .. }),
             observed: record.is_observed(),
             ask_address_missing: self.is_address_missing(record),
-            has_ask_address: self.needs_decision(record) && self.has_address(record),
+            has_ask_address: self.needs_decision(record) && self.address(record).is_some(),
             // Proposals are not in the record. Callers that have read them fill this in.
             proposed_by: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
@@ -268,6 +273,7 @@ impl<'a> View<'a> {
             rejected_retries: blocked.retries,
             last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
             mismatches: blocked.mismatches,
+            differences: blocked.differences,
             response: response(record),
             // The caller fills in the doubts and the proposal, which need further reads.
             doubts: latchkey_api::keys::doubts::KeyDoubts::default(),

@@ -4,17 +4,19 @@
 //! counts the requests for which that does not show what enforcing would have done.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
 use futures_util::TryFutureExt as _;
+use latchkey_api::keys::endpoint::{RequestLine, without_ids};
 use latchkey_api::observations::{
-    ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest, OrderPaidTwice,
-    UnclearRequest,
+    EndpointOverLimit, ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest,
+    OrderPaidTwice, UnclearRequest,
 };
 use latchkey_api::statistics::{By, Whole};
-use latchkey_state::reports::observations::{Listed, ListedOrder, What};
+use latchkey_state::reports::observations::{Listed, ListedOrder, OverLimit, What};
 use tokio::try_join;
 
 use crate::Admin;
@@ -41,16 +43,18 @@ pub(crate) async fn list(
     let scope = actor.sees();
     let observations = admin.endpoint.observations();
     // `MINUTES_MAX` is one day, so all statistics here are of the last 24 hours.
-    let (mut listed, mut orders, mut unclear, mut day) = try_join!(
+    let (mut listed, mut orders, mut unclear, mut over_limits, mut day) = try_join!(
         observations.list(&admin.driver).err_into(),
         observations.orders_paid_twice(&admin.driver).err_into(),
         observations.cannot_tell(&admin.driver).err_into(),
+        observations.over_limits(&admin.driver).err_into(),
         admin.statistics.wholes(&scope, By::Total, MINUTES_MAX),
     )?;
 
     listed.retain(|request| scope.has(&request.namespace));
     orders.retain(|order| scope.has(&order.namespace));
     unclear.retain(|request| scope.has(&request.namespace));
+    over_limits.retain(|request| scope.has(&request.namespace));
     // `By::Total` gives at most one row, with the sums of the last day.
     let day = day.pop().map(|whole| whole.sums.observed).unwrap_or_default();
     let mut list = ObservationList {
@@ -58,6 +62,7 @@ pub(crate) async fn list(
         requests: listed.into_iter().map(request).collect(),
         orders_paid_twice: orders.into_iter().map(order).collect(),
         cannot_tell: unclear.into_iter().map(unclear_request).collect(),
+        over_limits: by_endpoint(over_limits),
         ..ObservationList::default()
     };
 
@@ -86,6 +91,60 @@ fn severity(day: &Observed) -> (u64, u64) {
     // `cannot_tell` too, so a sum would count it twice.
     let unclear = day.cannot_tell.max(day.resent);
     (day.orders_paid_twice, day.ran_twice() + day.would_reject() + day.blocked + unclear)
+}
+
+/// Joins the `requests`, of which the latest comes first, whose paths differ only in their ids.
+fn by_endpoint(requests: Vec<OverLimit>) -> Vec<EndpointOverLimit> {
+    let mut endpoints = BTreeMap::<_, OverLimit>::new();
+    for later in requests.into_iter().rev() {
+        let RequestLine { method, path } = RequestLine::parse(&later.request);
+        let key = (later.rule.clone(), method.to_owned(), without_ids(path));
+        let merged = match endpoints.remove(&key) {
+            Some(earlier) => earlier.merged_with(later),
+            None => later,
+        };
+        endpoints.insert(key, merged);
+    }
+
+    let mut list = Vec::new();
+    for (
+        (rule, method, path),
+        OverLimit { request, request_id, exceeded, count, last_at_us, .. },
+    ) in endpoints
+    {
+        let words: Vec<_> =
+            path.split(['/', ':']).filter(|it| !matches!(*it, "" | "{id}")).collect();
+        let name =
+            format!("{rule}-{}", if words.is_empty() { "root".into() } else { words.join("-") });
+        let fitting = exceeded
+            .rule_that_fits(&name, &template(&path), RequestLine::parse(&request).path)
+            .filter(|_| !path.is_empty());
+        list.push(EndpointOverLimit {
+            endpoint: format!("{method} {path}").trim().to_owned(),
+            effects: exceeded.effects(),
+            rule_that_fits: fitting.map(|rule| rule.to_string()).unwrap_or_default(),
+            rule,
+            request_id,
+            count,
+            last_at_us,
+        });
+    }
+    list.sort_by_key(|endpoint| Reverse(endpoint.last_at_us));
+    list
+}
+
+/// `path` as a rule writes it. Each of its parameters needs a name of its own.
+fn template(path: &str) -> String {
+    let mut template = String::new();
+    for (index, piece) in path.split("{id}").enumerate() {
+        match index {
+            0 => {}
+            1 => template += "{id}",
+            number => template += &format!("{{id{number}}}"),
+        }
+        template += piece;
+    }
+    template
 }
 
 fn order(listed: ListedOrder) -> OrderPaidTwice {

@@ -123,7 +123,7 @@ pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
                 host,
                 failure = shared.failure,
                 "the address for questions has given no valid answer for a minute. Test it with \
-                 `latchkey ask-test`"
+                 `latchkey ask-test`, or a lookup with `latchkey lookup-test`"
             ),
             (true, false) => info!(host, "the address for questions answers again"),
             (true, true) | (false, false) => {}

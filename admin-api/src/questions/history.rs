@@ -62,6 +62,7 @@ pub(crate) struct AskedAttempt<'a> {
     pub(crate) identity: Identity,
     pub(crate) record: &'a Record,
     pub(crate) is_trial: bool,
+    pub(crate) is_lookup: bool,
     pub(crate) unknown: UnknownOutcome,
 }
 
@@ -75,9 +76,15 @@ pub(crate) enum AskedAgain {
 }
 
 impl AskedAttempt<'_> {
+    /// A lookup is stored as a trial. Neither shows that the service knows the key, so neither may
+    /// lead to a real question, whose "not done" would release the key.
+    pub(crate) const fn is_stored_as_trial(&self) -> bool {
+        self.is_trial || self.is_lookup
+    }
+
     /// Whether the server asks about it without an operator's wish.
     fn is_asked_anyway(&self) -> bool {
-        self.is_trial || self.record.terms.on_ambiguous == OnAmbiguous::Ask
+        self.is_stored_as_trial() || self.record.terms.on_ambiguous == OnAmbiguous::Ask
     }
 }
 
@@ -105,14 +112,21 @@ impl StoredQuestions {
         if !self.is_about(attempt) {
             // The row is about an earlier attempt, or was written in the other mode. While the
             // settings of a fleet change, a trial must not take this attempt from a server that
-            // follows answers.
-            let is_taken = attempt.is_trial && self.fence == attempt.record.fence.0;
+            // follows answers. A lookup takes it once no server has asked for a while.
+            // The time of an operator's wish is 0.
+            let is_abandoned =
+                self.next_at_us > 0 && now.since(StoreTime(self.next_at_us)) > 4 * QUESTION_US;
+            let is_taken = attempt.is_stored_as_trial()
+                && self.fence == attempt.record.fence.0
+                && !(attempt.is_lookup && is_abandoned);
             return (!is_taken).then_some(Due { since: attempt.unknown.ask_from, count: 0 });
         }
 
         // A trial must not change the record, so only this row says that it has stopped asking.
         // Outside of a trial, the record then no longer says `ask`, which was checked above.
-        if self.is_trial && self.stopped_because.is_some() {
+        let follows_trial =
+            attempt.is_lookup && self.answers.last().is_some_and(|last| !last.is_lookup);
+        if self.is_trial && self.stopped_because.is_some() && !follows_trial {
             return None;
         }
         let next_at = StoreTime(self.next_at_us);
@@ -122,7 +136,7 @@ impl StoredQuestions {
     }
 
     const fn is_about(&self, attempt: &AskedAttempt<'_>) -> bool {
-        self.fence == attempt.record.fence.0 && self.is_trial == attempt.is_trial
+        self.fence == attempt.record.fence.0 && self.is_trial == attempt.is_stored_as_trial()
     }
 
     /// Drops the answers about other requests. A row outlives its key, which can be used again
@@ -165,6 +179,7 @@ fn is_same_answer(one: &AnsweredQuestion, other: &AnsweredQuestion) -> bool {
         && one.answer == other.answer
         && one.status == other.status
         && one.is_trial == other.is_trial
+        && one.is_lookup == other.is_lookup
         && one.detail == other.detail
 }
 
@@ -181,6 +196,9 @@ pub(crate) async fn of_key(
 ) -> Result<Option<KeyQuestions>, StoreError> {
     let Some(mut stored) = table(admin).get(Name(identity.0)).await? else { return Ok(None) };
     stored.keep_only_answers_about(record);
+    for answer in stored.answers.iter_mut().filter(|answer| answer.is_lookup) {
+        answer.is_trial = false;
+    }
     let is_current = stored.fence == record.fence.0;
     if !is_current && stored.answers.is_empty() {
         return Ok(None);
@@ -213,7 +231,7 @@ pub(crate) async fn begin<'a>(
         let count = due.count.saturating_add(1);
         let begun = StoredQuestions {
             fence: attempt.record.fence.0,
-            is_trial: attempt.is_trial,
+            is_trial: attempt.is_stored_as_trial(),
             count,
             asked_by: Some(server.to_owned()),
             next_at_us: moment.now.plus(QUESTION_US).0,
@@ -247,7 +265,7 @@ pub(crate) async fn ask_again(
         // The default `next_at_us` is 0, so the question is due at once.
         let wished = StoredQuestions {
             fence: attempt.record.fence.0,
-            is_trial: attempt.is_trial,
+            is_trial: attempt.is_stored_as_trial(),
             is_asked_again: true,
             answers: stored.answers,
             ..StoredQuestions::default()
@@ -313,6 +331,7 @@ mod tests {
                 detail: format!("step {number}"),
                 result: String::new(),
                 is_trial: false,
+                is_lookup: false,
             });
         }
         assert_eq!(stored.answers.len(), ANSWERS_MAX);

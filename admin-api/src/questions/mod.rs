@@ -7,4 +7,5 @@ pub(crate) mod addresses;
 pub(crate) mod answer;
 pub(crate) mod counts;
 pub(crate) mod history;
+pub(crate) mod lookup;
 pub(crate) mod question;

@@ -9,7 +9,7 @@ use futures_util::StreamExt as _;
 use latchkey_api::access::Role;
 use latchkey_api::audit::AuditEntry;
 use latchkey_core::budget::Budget;
-use latchkey_core::fingerprint::{Candidate, Fingerprint, Secret};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests, Secret};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::key::{KeySyntax, parse};
 use latchkey_core::operation::{
@@ -329,7 +329,12 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
     let fingerprint = Fingerprint { version: 1, secret: "1".to_owned(), digest: [7; 32] };
     Claim {
         execution: ExecutionId([execution; 16]),
-        candidates: vec![Candidate { fingerprint, derived_key: derived_key(name), recipe: 0 }],
+        candidates: vec![Candidate {
+            fingerprint,
+            derived_key: derived_key(name),
+            recipe: 0,
+            parts: PartDigests::default(),
+        }],
         terms: Terms {
             on_ambiguous,
             attempts_max: 3,

@@ -1,14 +1,15 @@
-//! Makes one signed HTTP call to an address of the user, with limits on its time and on the size of
+//! Makes one HTTP call to an address of the user, with limits on its time and on the size of
 //! its response.
 //!
-//! A call is a notification, or a question to a service: "did this request take effect?" The answer
-//! to a question can contain the response to record for the key.
+//! A call is a lookup, a notification, or a question to a service: "did this request take effect?"
+//! The last two are signed. The answer to a question can contain the response to record for the key.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
+use reqwest::header::{HeaderName, HeaderValue};
 use reqwest::{Client, Response, Url};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
@@ -22,6 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// As large as an operator's request to resolve a key: 1 MiB of body in base64, and its headers.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
+
+/// The answer to a lookup is parsed whole, which takes many times its size.
+const LOOKUP_BYTES_MAX: usize = 1 << 20;
 
 /// A longer response needs one of [`LONG_RESPONSES_MAX`] permits, which all addresses share. That
 /// limits memory, because each address can have many calls at once.
@@ -69,8 +73,8 @@ pub(crate) struct CallResponse {
 pub(crate) enum CallError {
     #[error("{host} did not respond within {} s", TIMEOUT.as_secs())]
     Timeout { host: String },
-    #[error("the response of {host} is larger than {} MiB", RESPONSE_BYTES_MAX >> 20)]
-    TooLarge { host: String },
+    #[error("the response of {host} is larger than {limit_mib} MiB")]
+    TooLarge { host: String, limit_mib: usize },
     #[error("the call to {host} failed: {why}")]
     Failed { host: String, why: String },
 }
@@ -123,21 +127,58 @@ impl Caller {
             return Ok(CallResponse { status: 200, body, permit: None });
         }
 
-        let mut response = self.send(url, id, body).await.map_err(failed)?;
+        let response = self.send(url, id, body).await.map_err(failed)?;
+        self.read(url, response, RESPONSE_BYTES_MAX).await
+    }
+
+    /// Gets `url`, which is one of those of the lookup with this `address`.
+    pub(crate) async fn get(
+        &self,
+        address: &str,
+        url: &str,
+        credential: Option<(HeaderName, HeaderValue)>,
+    ) -> Result<CallResponse, CallError> {
+        let failed = |why: String| CallError::Failed { host: host_of(address), why };
+        let call = async {
+            let request = self.client().await.map_err(failed)?.get(url);
+            let request = request.header("accept", "application/json");
+            let request = request.headers(credential.into_iter().collect());
+            let response = request.send().await.map_err(client::cause).map_err(failed)?;
+            self.read(address, response, LOOKUP_BYTES_MAX).await
+        };
+        let called = timeout(self.timeout, call).await;
+        called.unwrap_or_else(|_| Err(CallError::Timeout { host: host_of(address) }))
+    }
+
+    async fn client(&self) -> Result<&Client, String> {
+        let build = async || {
+            let builder = client::builder(&self.authorities).await?;
+            builder.pool_idle_timeout(IDLE_MAX).build().map_err(client::cause)
+        };
+        self.client.get_or_try_init(build).await
+    }
+
+    async fn read(
+        &self,
+        url: &str,
+        mut response: Response,
+        bytes_max: usize,
+    ) -> Result<CallResponse, CallError> {
+        let failed = |why: String| CallError::Failed { host: host_of(url), why };
         self.heed_retry_after(url, &response);
 
         let mut body = Vec::new();
         let mut permit = None;
         while let Some(chunk) = response.chunk().await.map_err(client::cause).map_err(failed)? {
             let length = body.len() + chunk.len();
-            if length > RESPONSE_BYTES_MAX {
-                return Err(CallError::TooLarge { host: host_of(url) });
+            if length > bytes_max {
+                return Err(CallError::TooLarge { host: host_of(url), limit_mib: bytes_max >> 20 });
             }
             if length > SHORT_BYTES_MAX && permit.is_none() {
                 permit = Arc::clone(&self.long_responses).acquire_owned().await.ok();
                 // Reserve the most at once. A buffer that doubles leaves twice its size to the
                 // allocator.
-                body.reserve_exact(RESPONSE_BYTES_MAX - body.len());
+                body.reserve_exact(bytes_max - body.len());
             }
             body.extend_from_slice(&chunk);
         }
@@ -145,11 +186,6 @@ impl Caller {
     }
 
     async fn send(&self, url: &str, id: &str, body: Vec<u8>) -> Result<Response, String> {
-        let client = self.client.get_or_try_init(async || {
-            let builder = client::builder(&self.authorities).await?;
-            builder.pool_idle_timeout(IDLE_MAX).build().map_err(client::cause)
-        });
-
         // The HTTP client would drop a password that is not UTF-8. So take the credentials out of
         // the URL, and send them as a header below.
         let mut address = Url::parse(url).map_err(|error| error.to_string())?;
@@ -157,7 +193,8 @@ impl Caller {
 
         // The receiver compares this time with its own clock, so the store's clock is of no use.
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let mut request = client
+        let mut request = self
+            .client()
             .await?
             .post(address)
             .header("content-type", "application/json")

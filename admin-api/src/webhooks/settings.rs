@@ -1,9 +1,9 @@
 //! The settings for outgoing calls: questions to services ("did this request take effect?"), and
 //! notifications.
 
-use latchkey_core::questions::AskedRules;
+use latchkey_core::questions::{AskedRuleError, AskedRules};
 
-use super::{WebhookSecrets, WebhookUrl};
+use super::{Lookup, WebhookSecrets, WebhookUrl};
 use crate::http::client::PrivateAuthorities;
 
 /// The settings of questions and notifications.
@@ -13,6 +13,8 @@ pub struct WebhookSettings {
     pub secrets: WebhookSecrets,
     /// The rules whose services the server asks about held keys.
     pub asked: AskedRules,
+    /// The lookups to which `asked` refers.
+    pub lookups: Vec<Lookup>,
     /// The most questions a second that one address gets.
     pub ask_rate: u32,
     /// Who may have signed the certificates of those services.
@@ -25,11 +27,24 @@ pub struct WebhookSettings {
     pub dashboard_url: Option<String>,
 }
 
+impl WebhookSettings {
+    /// Gives the rule `name`, or `NAMESPACE/RULE`, a lookup.
+    ///
+    /// # Errors
+    /// If `name` is invalid, or has an address already.
+    pub fn add_lookup(&mut self, name: &str, lookup: Lookup) -> Result<(), AskedRuleError> {
+        self.asked.add_lookup(name, lookup.address(), self.lookups.len())?;
+        self.lookups.push(lookup);
+        Ok(())
+    }
+}
+
 impl Default for WebhookSettings {
     fn default() -> Self {
         Self {
             secrets: WebhookSecrets::default(),
             asked: AskedRules::default(),
+            lookups: Vec::new(),
             ask_rate: 50,
             ask_authorities: PrivateAuthorities::default(),
             notify_authorities: PrivateAuthorities::default(),

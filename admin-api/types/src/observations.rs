@@ -81,6 +81,27 @@ pub struct UnclearRequest {
     pub last_at_us: u64,
 }
 
+/// An endpoint whose observed requests would exceed a limit of their rule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct EndpointOverLimit {
+    /// The rule.
+    pub rule: String,
+    /// Method and path, with `{id}` for each id. Empty if the rule does not store them.
+    pub endpoint: String,
+    /// The ID of the last such request in the gateway's log.
+    pub request_id: String,
+    /// What enforcing would do, with a sentence for each limit.
+    pub effects: Vec<String>,
+    /// The JSON of a rule for this endpoint, which goes before its present rule. Empty if no rule
+    /// would do better.
+    pub rule_that_fits: String,
+    /// How many requests there were.
+    pub count: u64,
+    /// When the last one was reported, in µs since the Unix epoch.
+    pub last_at_us: u64,
+}
+
 /// An order that was paid more than once under a rule with `once_per` that only observed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -133,4 +154,7 @@ pub struct ObservationList {
     /// Where observing cannot tell what enforcing would have done, at most 512. The latest comes first.
     #[serde(default)]
     pub cannot_tell: Vec<UnclearRequest>,
+    /// The endpoints whose bodies, streams or slow answers enforcing would break. The latest comes first.
+    #[serde(default)]
+    pub over_limits: Vec<EndpointOverLimit>,
 }

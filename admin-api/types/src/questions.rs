@@ -110,6 +110,9 @@ pub struct AnsweredQuestion {
     /// Whether the server asked in trial mode, in which answers change nothing.
     #[serde(default)]
     pub is_trial: bool,
+    /// Whether this is the result of a lookup in the service's own API.
+    #[serde(default)]
+    pub is_lookup: bool,
 }
 
 /// What a service says about a request.
@@ -136,6 +139,10 @@ pub enum Answer {
     NotDone,
     /// The service does not know yet.
     StillWorking,
+    /// A lookup has found no record. The request may still take effect.
+    NotFound,
+    /// A lookup does not show whether the request is done, as with two records.
+    Unclear,
     /// The call failed, or its response was not a valid answer.
     NoAnswer,
 }
@@ -159,6 +166,8 @@ impl Answer {
             Self::Done => "Done",
             Self::NotDone => "Not done",
             Self::StillWorking => "Still working",
+            Self::NotFound => "Not found",
+            Self::Unclear => "Unclear",
             Self::NoAnswer => "No answer",
         }
     }

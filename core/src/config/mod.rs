@@ -32,9 +32,9 @@ pub use matching::{
 pub use paused::Paused;
 pub use profile::Profile;
 pub use rule::{
-    AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,
-    NoStore, OnConflict, OnStateFailure, OnStoreLoss, OncePer, Previous, ResponseRule, RetryRule,
-    Rule, RuleMode, StoreRule, UnkeyedRetries, UpstreamKey,
+    AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, Login,
+    MissingClient, NoStore, OnConflict, OnStateFailure, OnStoreLoss, OncePer, Previous,
+    ResponseRule, RetryRule, Rule, RuleMode, StoreRule, UnkeyedRetries, UpstreamKey,
 };
 pub use senders::{Sender, Source};
 pub use variables::{Environment, read_secret, read_token};

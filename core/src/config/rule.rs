@@ -233,8 +233,23 @@ pub enum ClientName {
     },
     /// The first URI among the subject alternative names of the client's certificate.
     UriSan,
+    /// The request's own service says who calls.
+    Login(Login),
     /// All callers share this client name.
     Fixed(String),
+}
+
+/// The endpoint at which a service says who calls, such as `GET /me`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Login {
+    /// `GET` or `POST`.
+    pub method: String,
+    /// The call's host. `None` for that of the client's request.
+    pub host: Option<String>,
+    /// With its query, if it has one.
+    pub path: String,
+    /// The steps to the field of the JSON answer that has the name.
+    pub field: Vec<String>,
 }
 
 /// What happens to a request without a client name.
@@ -471,6 +486,19 @@ impl Rule {
     /// The rule's key settings: the current ones, then those of `previous`.
     pub fn keys(&self) -> impl Iterator<Item = &KeyRule> {
         [&self.key].into_iter().chain(self.previous.iter().map(|previous| &previous.key))
+    }
+
+    /// The endpoints at which the rule asks who calls, each with its index among [`Self::clients`].
+    pub fn logins(&self) -> impl Iterator<Item = (usize, &Login)> {
+        self.clients().enumerate().filter_map(|(version, client)| {
+            if let ClientName::Login(login) = &client.name { Some((version, login)) } else { None }
+        })
+    }
+
+    /// Whether the rule has any [`Self::logins`].
+    #[must_use]
+    pub fn asks_who_calls(&self) -> bool {
+        self.logins().next().is_some()
     }
 
     /// The rule's client settings: the current ones, then those of `previous`.

@@ -98,7 +98,7 @@ pub(super) fn at_most_one_path() -> Value {
 
 /// The schema constraint that `client` sets exactly one source for the client's name.
 pub(super) fn one_name() -> Value {
-    let fields = ["header", "jwt_claim", "uri_san", "fixed"];
+    let fields = ["header", "jwt_claim", "uri_san", "path", "fixed"];
     fields.iter().map(|field| only(field, &fields)).collect()
 }
 

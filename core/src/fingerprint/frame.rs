@@ -58,6 +58,10 @@ impl Framed {
         self.bytes.shrink_to_fit();
     }
 
+    pub(super) const fn ignores_body(&self) -> bool {
+        self.version == VERSION_IGNORE
+    }
+
     /// The memory that the request's hash input uses, in bytes.
     #[must_use]
     pub const fn size(&self) -> usize {

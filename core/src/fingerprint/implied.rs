@@ -61,7 +61,11 @@ pub struct Implied {
 /// Whether the header `name`, in lower case, is a precondition or chooses an account.
 #[must_use]
 pub fn is_compared_by_default(name: &str) -> bool {
-    ends_with_word(name, &ACCOUNT_WORDS) || name == "if" || name.starts_with("if-")
+    chooses_account(name) || name == "if" || name.starts_with("if-")
+}
+
+pub(crate) fn chooses_account(name: &str) -> bool {
+    ends_with_word(name, &ACCOUNT_WORDS)
 }
 
 /// Whether a login proxy usually names the caller in the header `name`, in lower case.

@@ -18,6 +18,7 @@ mod frame;
 mod implied;
 pub(crate) mod json;
 pub(crate) mod multipart;
+pub(crate) mod parts;
 mod query;
 mod recipe;
 mod secret;
@@ -27,13 +28,14 @@ pub(crate) use credential::is_credential_name;
 pub use credential::{is_credential_header, names_caller};
 pub use format::Format;
 pub use frame::Framed;
-pub(crate) use implied::is_of_login;
 pub use implied::{Credentials, Implied, is_compared_by_default};
+pub(crate) use implied::{chooses_account, is_of_login};
 pub(crate) use json::steps_in;
+pub use parts::PartDigests;
 pub use query::without as query_without;
 pub(crate) use query::{decoded, in_brackets};
 pub use recipe::{BodyMode, DottedNames, HostMode, Recipe};
-pub use secret::{Secret, later_derived_key};
+pub use secret::{MASK, Secret, later_derived_key};
 
 use subtle::ConstantTimeEq;
 
@@ -82,7 +84,7 @@ impl Eq for Fingerprint {}
 
 /// A request's fingerprint, and the upstream's idempotency key that is derived with the same
 /// secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub struct Candidate {
     /// The request's fingerprint.
     pub fingerprint: Fingerprint,
@@ -91,6 +93,17 @@ pub struct Candidate {
     /// The [`Recipe::checksum`] of the fingerprint's settings, or 0 if it is unknown, as in old
     /// records.
     pub recipe: u32,
+    /// Only a request's first candidate has these.
+    pub parts: PartDigests,
+}
+
+/// `parts` do not count. They only explain, and a record may lack them.
+impl PartialEq for Candidate {
+    fn eq(&self, other: &Self) -> bool {
+        self.fingerprint == other.fingerprint
+            && self.derived_key == other.derived_key
+            && self.recipe == other.recipe
+    }
 }
 
 impl Candidate {

@@ -9,6 +9,9 @@ use super::{Fingerprint, RequestDigest};
 use crate::hex;
 use crate::key::identity::{Identity, framed_digest};
 
+/// How the text begins that stands in for a credential.
+pub const MASK: &str = "hidden-";
+
 /// A deployment's HMAC secret, used for example for request fingerprints, with its public id.
 #[derive(Clone)]
 pub struct Secret {
@@ -72,13 +75,18 @@ impl Secret {
     #[must_use]
     pub fn mask(&self, credential: &[u8]) -> String {
         let digest = self.keyed(b"credential", credential);
-        format!("hidden-{}", hex::encode(digest.get(..12).unwrap_or_default()))
+        format!("{MASK}{}", hex::encode(digest.get(..12).unwrap_or_default()))
     }
 
     /// A keyed digest that is never 0. It costs far less than HMAC, so the filter can afford one
     /// for each cookie.
     pub(crate) fn short_digest(&self, text: &[u8]) -> u64 {
         self.short.hash(text).max(1)
+    }
+
+    /// The hasher of [`Self::short_digest`], for a text in several pieces.
+    pub(super) const fn short_hasher(&self) -> SipHasher24 {
+        self.short
     }
 
     /// Signs `text` for the admin API.

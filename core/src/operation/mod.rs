@@ -160,6 +160,15 @@ impl Claim {
             .any(|own| own.fingerprint == stored.fingerprint)
     }
 
+    /// The parts in which this claim's request differs from the `stored` one, if they are known.
+    #[must_use]
+    pub fn differences(&self, stored: &Candidate) -> Vec<String> {
+        self.candidates
+            .first()
+            .map(|own| own.parts.differences(&stored.parts, self.subject.compares_credential))
+            .unwrap_or_default()
+    }
+
     /// How the key is identified under its rule's current settings, and then under the rule's
     /// earlier settings.
     pub fn subjects(&self) -> impl Iterator<Item = &Subject> {

@@ -113,8 +113,8 @@ pub enum Verdict<O = Sealed> {
         /// Whether a gateway also listens for a late answer.
         has_open_call: bool,
     },
-    /// The key belongs to another request.
-    Mismatch,
+    /// The key belongs to another request. Has the parts in which the two differ, if they are known.
+    Mismatch(Vec<String>),
     /// The key was stored under an identity, a secret or fingerprint settings that the gateway does
     /// not know.
     RuleChanged,
@@ -160,7 +160,7 @@ impl<O> Verdict<O> {
             Self::Asking { last_status, has_open_call } => {
                 Verdict::Asking { last_status, has_open_call }
             }
-            Self::Mismatch => Verdict::Mismatch,
+            Self::Mismatch(parts) => Verdict::Mismatch(parts),
             Self::RuleChanged => Verdict::RuleChanged,
             Self::Observed { status } => Verdict::Observed { status },
             Self::OrderCompleted { status } => Verdict::OrderCompleted { status },

@@ -4,7 +4,7 @@
 //! then answers as under `hold`: see [`Reply::hold_instead_of_asking`].
 
 use crate::operation::{Reply, Verdict};
-use crate::record::OnAmbiguous;
+use crate::record::{OnAmbiguous, Subject};
 
 /// Where a server asks the service about the unknown outcomes of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +14,16 @@ pub struct AskedRule {
     /// Whether this is a dry run: operators see what the service says about unknown outcomes, but
     /// no key changes.
     pub is_trial: bool,
+    /// Set if `url` is the service's own API, in which the server looks keys up: the index of that
+    /// lookup in the server's settings. Such a key waits for a person too, and no client for it.
+    pub lookup: Option<usize>,
+}
+
+impl AskedRule {
+    /// Whether the service's answers decide each key, so that its client should come back.
+    const fn decides(&self) -> bool {
+        !self.is_trial && self.lookup.is_none()
+    }
 }
 
 /// The URLs at which a server asks the service about each rule's unknown outcomes, from the
@@ -52,7 +62,9 @@ pub enum AskedRuleError {
     )]
     InvalidUrl(String),
     /// This rule already has a URL for asking the service about unknown outcomes.
-    #[error("`{0}` has two addresses. Name each rule once, either for asking or for a trial")]
+    #[error(
+        "`{0}` has two addresses. Name each rule once: for asking, for a trial or for a lookup"
+    )]
     Repeated(String),
 }
 
@@ -85,6 +97,23 @@ impl AskedRules {
     /// If `value` has another form, or its rule already has a URL.
     pub fn add(&mut self, value: &str, is_trial: bool) -> Result<(), AskedRuleError> {
         let (name, url) = value.split_once('=').ok_or(AskedRuleError::InvalidName)?;
+        self.insert(name, AskedRule { url: url.to_owned(), is_trial, lookup: None })
+    }
+
+    /// Adds the server's lookup with this `index`. `name` is as in [`Self::add`].
+    ///
+    /// # Errors
+    /// If `name` is invalid, or its rule already has a URL.
+    pub fn add_lookup(
+        &mut self,
+        name: &str,
+        url: &str,
+        index: usize,
+    ) -> Result<(), AskedRuleError> {
+        self.insert(name, AskedRule { url: url.to_owned(), is_trial: false, lookup: Some(index) })
+    }
+
+    fn insert(&mut self, name: &str, asked: AskedRule) -> Result<(), AskedRuleError> {
         let (namespace, rule) = match name.split_once('/') {
             Some(("", _)) | None => (None, name),
             Some((namespace, rule)) => (Some(namespace), rule),
@@ -99,7 +128,7 @@ impl AskedRules {
             return Err(AskedRuleError::Wildcard);
         }
 
-        if !is_http_url(url) {
+        if !is_http_url(&asked.url) {
             return Err(AskedRuleError::InvalidUrl(name.to_owned()));
         }
 
@@ -109,7 +138,7 @@ impl AskedRules {
         self.entries.push(Entry {
             namespace: namespace.map(str::to_owned),
             rule: rule.to_owned(),
-            asked: AskedRule { url: url.to_owned(), is_trial },
+            asked,
         });
         Ok(())
     }
@@ -121,10 +150,17 @@ impl AskedRules {
         self.entry(Some(namespace), rule).or_else(|| self.entry(None, rule))
     }
 
+    /// [`Self::find`] for one key. A session has no record in an API, so it is never looked up.
+    #[must_use]
+    pub fn for_key(&self, subject: &Subject) -> Option<&AskedRule> {
+        let asked = self.find(&subject.namespace, &subject.rule)?;
+        (asked.lookup.is_none() || !subject.is_session).then_some(asked)
+    }
+
     /// Whether unknown outcomes under `rule` in `namespace` are resolved by asking the service.
     #[must_use]
     pub fn decides(&self, namespace: &str, rule: &str) -> bool {
-        self.find(namespace, rule).is_some_and(|asked| !asked.is_trial)
+        self.find(namespace, rule).is_some_and(AskedRule::decides)
     }
 
     /// Whether no rule has a URL for asking the service, in `ask` or in `ask_trial`.
@@ -150,7 +186,7 @@ impl AskedRules {
     /// The names of the rules whose unknown outcomes are resolved by asking the service, in at
     /// least one namespace. A name can repeat.
     pub fn deciding_rules(&self) -> impl Iterator<Item = &str> {
-        self.entries.iter().filter(|entry| !entry.asked.is_trial).map(|entry| entry.rule.as_str())
+        self.entries.iter().filter(|entry| entry.asked.decides()).map(|entry| entry.rule.as_str())
     }
 
     fn entry(&self, namespace: Option<&str>, rule: &str) -> Option<&AskedRule> {

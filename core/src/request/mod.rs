@@ -6,6 +6,7 @@ pub mod cors;
 pub mod find_key;
 pub mod headers;
 pub mod key_echo;
+pub mod login;
 pub mod misses;
 mod old_keys;
 pub mod recipient;

@@ -340,8 +340,10 @@ fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
 fn fenced(record: Record, fingerprint: Option<&Fingerprint>, env: &Env) -> Step {
     let verdict = match fingerprint {
         Some(fingerprint) if *fingerprint == record.candidate.fingerprint => verdict(&record, env),
-        Some(fingerprint) => record.redirect_of(fingerprint).unwrap_or(Verdict::Mismatch),
-        None => Verdict::Mismatch,
+        Some(fingerprint) => {
+            record.redirect_of(fingerprint).unwrap_or(Verdict::Mismatch(Vec::new()))
+        }
+        None => Verdict::Mismatch(Vec::new()),
     };
     Step::unchanged(Some(record), Reply::Fenced(verdict))
 }

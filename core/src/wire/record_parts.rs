@@ -9,7 +9,8 @@ use super::mask::{decode_mask, encode_mask};
 use super::session::{decode_session, encode_session};
 use super::{WireError, state_v1 as wire};
 use crate::bounds::{ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, TTL_MAX_S};
-use crate::fingerprint::{Candidate, Fingerprint};
+use crate::fingerprint::parts::{DIGESTS, HEADERS_MAX};
+use crate::fingerprint::{Candidate, Fingerprint, PartDigests};
 use crate::record::order::OrderDigest;
 use crate::record::{OnAmbiguous, Strangers, Subject, Terms};
 use crate::retention::strangers::KEYS_MAX_LIMIT;
@@ -31,7 +32,12 @@ pub(super) fn decode_fingerprint(fingerprint: wire::Fingerprint) -> Decoded<Fing
 }
 
 pub(super) fn encode_candidate(candidate: Candidate) -> wire::Candidate {
+    let PartDigests { digests, headers } = candidate.parts;
+    let header_digests =
+        headers.into_iter().map(|(name, digest)| wire::HeaderDigest { name, digest });
     wire::Candidate {
+        part_digests: digests,
+        header_digests: header_digests.collect(),
         fingerprint: Some(encode_fingerprint(candidate.fingerprint)),
         derived_key: candidate.derived_key,
         recipe: candidate.recipe,
@@ -41,7 +47,15 @@ pub(super) fn encode_candidate(candidate: Candidate) -> wire::Candidate {
 pub(super) fn decode_candidate(candidate: Option<wire::Candidate>) -> Decoded<Candidate> {
     let candidate = candidate.ok_or(WireError::Missing("candidate"))?;
     let fingerprint = candidate.fingerprint.ok_or(WireError::Missing("fingerprint"))?;
+    if candidate.part_digests.len() > DIGESTS || candidate.header_digests.len() > HEADERS_MAX {
+        return Err(WireError::OutOfRange("part_digests"));
+    }
+    let mut headers = Vec::new();
+    for wire::HeaderDigest { name, digest } in candidate.header_digests {
+        headers.push((text(name, "header_digests")?, digest));
+    }
     Ok(Candidate {
+        parts: PartDigests { digests: candidate.part_digests, headers },
         fingerprint: decode_fingerprint(fingerprint)?,
         derived_key: text(candidate.derived_key, "derived_key")?,
         recipe: candidate.recipe,

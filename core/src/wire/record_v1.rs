@@ -205,7 +205,7 @@ pub struct Unseen {
     pub repeated_by: u64,
 }
 /// The response to an earlier request of a login session, kept for a double click.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Answered {
     #[prost(message, optional, tag = "1")]
     pub candidate: ::core::option::Option<super::state_v1::Candidate>,
@@ -214,7 +214,7 @@ pub struct Answered {
     #[prost(uint64, tag = "3")]
     pub at_us: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Hop {
     #[prost(message, optional, tag = "1")]
     pub candidate: ::core::option::Option<super::state_v1::Candidate>,

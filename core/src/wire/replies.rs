@@ -188,7 +188,7 @@ fn encode_verdict(verdict: Verdict) -> wire::Verdict {
             is_asking: true,
             has_open_call,
         }),
-        Verdict::Mismatch => wire::verdict::Kind::Mismatch(wire::Mismatch {}),
+        Verdict::Mismatch(parts) => wire::verdict::Kind::Mismatch(wire::Mismatch { parts }),
         Verdict::RuleChanged => wire::verdict::Kind::RuleChanged(true),
         Verdict::Observed { status } => wire::verdict::Kind::Observed(status.into()),
         Verdict::OrderCompleted { status } => wire::verdict::Kind::OrderCompleted(status.into()),
@@ -220,7 +220,7 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
         wire::verdict::Kind::Held(wire::Held { last_status, is_asking: false, .. }) => {
             Verdict::Held { last_status: optional_status(last_status)? }
         }
-        wire::verdict::Kind::Mismatch(_) => Verdict::Mismatch,
+        wire::verdict::Kind::Mismatch(mismatch) => Verdict::Mismatch(mismatch.parts),
         wire::verdict::Kind::RuleChanged(_) => Verdict::RuleChanged,
         wire::verdict::Kind::Observed(code) => Verdict::Observed { status: status(code)? },
         wire::verdict::Kind::OrderCompleted(code) => {

@@ -241,6 +241,29 @@ pub struct Observation {
     /// What the response means, as in `ResultCount`. Empty if the filter has not read it.
     #[prost(string, tag = "23")]
     pub headline: ::prost::alloc::string::String,
+    /// Absent if the request keeps the limits of its rule.
+    #[prost(message, optional, tag = "24")]
+    pub excess: ::core::option::Option<Excess>,
+}
+/// The values by which an observe-mode request exceeds the limits of its rule. 0 or false for a limit that it keeps.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Excess {
+    #[prost(uint64, tag = "1")]
+    pub request_bytes: u64,
+    /// The size of a response that is too large to store.
+    #[prost(uint64, tag = "2")]
+    pub response_bytes: u64,
+    /// Whether that response would not even reach its client.
+    #[prost(bool, tag = "3")]
+    pub loses_response: bool,
+    /// Whether the response is a stream that would be held until its end.
+    #[prost(bool, tag = "4")]
+    pub is_stream: bool,
+    #[prost(uint64, tag = "5")]
+    pub duration_ms: u64,
+    /// The rule's JSON. Empty if it is too long.
+    #[prost(string, tag = "6")]
+    pub rule: ::prost::alloc::string::String,
 }
 /// The claim and the result that the gateway would have sent for an observe-mode request, had it enforced the rule.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -378,12 +401,12 @@ pub struct Limits {
     #[prost(uint32, tag = "3")]
     pub window_s: u32,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Renew {
     #[prost(message, optional, tag = "1")]
     pub ticket: ::core::option::Option<Ticket>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Complete {
     #[prost(message, optional, tag = "1")]
     pub ticket: ::core::option::Option<Ticket>,
@@ -438,7 +461,7 @@ pub struct Fingerprint {
     #[prost(bytes = "vec", tag = "3")]
     pub digest: ::prost::alloc::vec::Vec<u8>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Candidate {
     #[prost(message, optional, tag = "1")]
     pub fingerprint: ::core::option::Option<Fingerprint>,
@@ -447,6 +470,18 @@ pub struct Candidate {
     /// A checksum of the fields that the fingerprint covers. 0 if it is unknown.
     #[prost(fixed32, tag = "3")]
     pub recipe: u32,
+    /// Short keyed digests of the request's parts, which only explain a mismatch. Empty if they are unknown.
+    #[prost(fixed32, repeated, tag = "4")]
+    pub part_digests: ::prost::alloc::vec::Vec<u32>,
+    #[prost(message, repeated, tag = "5")]
+    pub header_digests: ::prost::alloc::vec::Vec<HeaderDigest>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HeaderDigest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(fixed32, tag = "2")]
+    pub digest: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Terms {
@@ -591,7 +626,7 @@ pub struct Mask {
     pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A running execution's proof of its claim. It has enough to restore the key's record if the store has lost it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Ticket {
     #[prost(bytes = "vec", tag = "1")]
     pub execution: ::prost::alloc::vec::Vec<u8>,
@@ -698,7 +733,7 @@ pub struct Tombstone {
     #[prost(bytes = "vec", tag = "2")]
     pub location: ::prost::alloc::vec::Vec<u8>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Result {
     /// With `refused` or `fenced`: the key's standing, such as running or succeeded.
     /// With `reported`, after a timeout: running, if the key's retries now wait for the late answer.
@@ -712,7 +747,7 @@ pub struct Result {
 }
 /// Nested message and enum types in `Result`.
 pub mod result {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Kind {
         #[prost(message, tag = "1")]
         Claimed(super::Claimed),
@@ -765,7 +800,7 @@ pub struct OtherOrderName {
     #[prost(string, tag = "3")]
     pub request: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Claimed {
     #[prost(uint64, tag = "1")]
     pub fence: u64,
@@ -902,8 +937,11 @@ pub struct Held {
     #[prost(bool, tag = "3")]
     pub has_open_call: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mismatch {
+    /// The parts in which the request differs from the key's first one, such as `body`. Empty if that is unknown.
+    #[prost(string, repeated, tag = "1")]
+    pub parts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Spent {

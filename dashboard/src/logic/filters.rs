@@ -156,7 +156,10 @@ mod tests {
 
         let texts: Vec<_> = filters.iter().map(|filter| filter.text.as_str()).collect();
         let until = "Until: 1970-01-01T00:00:01.000000Z";
-        assert_eq!(texts, ["Cause: No response", "Older than: 1 min 30 s", "Method: none", until]);
+        assert_eq!(
+            texts,
+            ["Cause: No full response", "Older than: 1 min 30 s", "Method: none", until]
+        );
         assert_eq!(filters[2].without, KeyQuery { method: None, ..query });
     }
 

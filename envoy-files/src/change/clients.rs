@@ -62,7 +62,10 @@ pub(super) fn check_realms(report: &mut Report<'_>) {
             ClientName::Fixed(name) => {
                 name.split_once(':').is_some_and(|(start, _)| start == realm)
             }
-            ClientName::Header(_) | ClientName::JwtClaim { .. } | ClientName::UriSan => true,
+            ClientName::Header(_)
+            | ClientName::JwtClaim { .. }
+            | ClientName::UriSan
+            | ClientName::Login(_) => true,
         })
     };
 

@@ -93,11 +93,11 @@ fn check_rule(case: &Case<'_>, rule: &Rule, filters: &str, found: &mut Findings)
     found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
 }
 
-/// Whether another lint reports if the rule has no authentication before Latchkey.
+/// Whether the rule checks logins itself, or another lint reports that nothing does.
 fn is_judged_elsewhere(case: &Case<'_>, rule: &Rule) -> bool {
     case.after(rule).any(is_authentication)
         || rule.clients().any(|client| match &client.name {
-            ClientName::Header(_) | ClientName::UriSan => true,
+            ClientName::Header(_) | ClientName::UriSan | ClientName::Login(_) => true,
             ClientName::JwtClaim { payload, .. } => !has_payload(case, payload),
             ClientName::Fixed(_) => false,
         })

@@ -20,15 +20,29 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
+pub(crate) fn removes_internal_mark(cluster: &Node<'_>) -> bool {
+    let filters =
+        http_options(cluster).into_iter().flat_map(|options| options.items("http_filters"));
+    let mut configs = filters.filter_map(|filter| filter.typed_config());
+    configs.any(|config| mutates(&config, "remove", "x-envoy-internal"))
+}
+
 /// Envoy adds `x-envoy-internal: true` to the filter's direct calls, and a service may trust that
 /// header. Reports each cluster of the rule's routes that does not remove it.
 fn check_internal(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    report_marks(case, rule, removes_internal_mark, found);
+}
+
+/// Reports each cluster of the rule's routes for which `removes_mark` is false.
+pub(super) fn report_marks(
+    case: &Case<'_>,
+    rule: &Rule,
+    removes_mark: fn(&Node<'_>) -> bool,
+    found: &mut Findings,
+) {
     for name in case.routes(rule).iter().flat_map(|route| route.clusters()) {
         let Some(cluster) = case.gateway.cluster(name) else { continue };
-        let filters =
-            http_options(cluster).into_iter().flat_map(|options| options.items("http_filters"));
-        let mut configs = filters.filter_map(|filter| filter.typed_config());
-        if !configs.any(|config| mutates(&config, "remove", "x-envoy-internal")) {
+        if !removes_mark(cluster) {
             let what = format!("the cluster `{name}` does not remove x-envoy-internal");
             let instead =
                 "the `http_filters` of the service's cluster that `latchkey envoy-config` prints";

@@ -47,6 +47,7 @@ use crate::lint::Lint;
 use crate::network::Network;
 use crate::read::{Case, Gateway, Guard, Inner, Manager};
 use crate::rules::{self, execute_cluster};
+pub(crate) use headers::removes_internal_mark;
 
 /// A configuration of the filter, embedded in Envoy's.
 pub(crate) struct Embedded {

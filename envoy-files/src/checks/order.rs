@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
-use crate::read::{Filter, Manager, Route, is_generated, may_use_http2};
+use crate::read::{DRAW, Filter, Manager, Route, is_generated, may_use_http2};
 
 /// Types of authentication and authorisation filters.
 const AUTHENTICATION: [&str; 6] =
@@ -160,11 +160,11 @@ fn is_default(field: &Value) -> bool {
     }
 }
 
-/// Whether an entry of `request_headers_to_add` is one that only serves Latchkey: its own headers,
+/// Whether an entry of a list of header changes is one that only serves Latchkey: its own headers,
 /// and the one that turns Envoy's retries off. A direct call does not need them.
 fn is_for_the_filter(header: &Value) -> bool {
     let name = header.pointer("/header/key").and_then(Value::as_str).unwrap_or_default();
-    name.starts_with("x-latchkey-") || name == SENT_ONCE.0
+    name.starts_with("x-latchkey-") || name == SENT_ONCE.0 || *header == DRAW
 }
 
 /// Whether a direct execution would do the same as one through the listener `inner`, which then

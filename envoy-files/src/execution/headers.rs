@@ -3,7 +3,7 @@
 use latchkey_core::request::headers::is_end_to_end;
 
 use crate::node::Node;
-use crate::read::Route;
+use crate::read::{DRAW, Route};
 
 /// Requests or responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +69,8 @@ pub(crate) fn levels<'a>(route: &Route<'a>) -> Vec<Node<'a>> {
 /// The changes of one level, in Envoy's order: it removes first.
 pub(crate) fn header_changes<'a>(level: &Node<'a>, side: Side) -> Vec<HeaderChange<'a>> {
     let mut changes = Vec::new();
-    for node in level.items(side.to_remove()) {
+    // `DRAW` is our own header, which changes nothing for the service.
+    for node in level.items(side.to_remove()).into_iter().filter(|node| *node.value() != DRAW) {
         let name = node.value().as_str().unwrap_or_default().to_ascii_lowercase();
         changes.push(HeaderChange { node, name, edit: Edit::Remove, value: "" });
     }

@@ -3,11 +3,16 @@
 
 use serde_json::{Value, json};
 
+use super::direct::needs_mark;
 use super::plan::{Plan, Target};
 use super::reach::Reach;
+use crate::checks::removes_internal_mark;
 use crate::edit::{Change, path_of_name};
 use crate::node::Node;
-use crate::read::{Gateway, HTTP_2, HTTP_3, NOT_INTERNAL, Route, http_options, protocol};
+use crate::read::{
+    Gateway, HTTP_2, HTTP_3, NOT_INTERNAL, Route, http_options, own_upstream_filter, protocol,
+};
+use latchkey_core::request::login::MARK_HEADER;
 
 const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
@@ -26,12 +31,53 @@ const OLDER_OPTIONS: [&str; 5] = [
     "upstream_http_protocol_options",
 ];
 
-/// Prepares the clusters of one rule's routes (its `reach`) for calls by the filter itself.
-pub(super) fn prepare_direct_calls(target: &Target<'_>, reach: &Reach<'_>, plan: &mut Plan) {
-    let names = reach.all().flat_map(Route::clusters);
-    for service in names.filter_map(|name| target.gateway.cluster(name)) {
-        remove_internal_mark(service, plan);
+/// The requests from which a cluster removes `x-envoy-internal`. Envoy adds that header to each call
+/// of the filter, also for a client from the internet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Unmarked {
+    /// Only the calls that ask who a client is.
+    Logins,
+    All,
+}
+
+/// Notes the clusters of one rule's routes (its `reach`), which the filter itself calls: for each
+/// attempt if the rule `is_direct`, and otherwise to ask who calls.
+pub(super) fn note_calls(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan: &mut Plan) {
+    for name in reach.all().flat_map(Route::clusters) {
+        // A script is slower, so only a cluster that needs the mark for other requests gets one.
+        let keeps_mark = !is_direct && needs_mark(target, &[name]);
+        let wanted = if keeps_mark { Unmarked::Logins } else { Unmarked::All };
+        let noted = plan.called_clusters.entry(name.to_owned()).or_insert(wanted);
+        *noted = wanted.max(*noted);
     }
+}
+
+impl Unmarked {
+    fn typed_config(self) -> Value {
+        match self {
+            Self::Logins => from_logins(),
+            Self::All => from_all_requests(),
+        }
+    }
+}
+
+fn from_all_requests() -> Value {
+    json!({
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation",
+        "mutations": { "request_mutations": [{ "remove": "x-envoy-internal" }] },
+    })
+}
+
+fn from_logins() -> Value {
+    let script = format!(
+        "function envoy_on_request(request)\n  local headers = request:headers()\n  \
+         if headers:get(\"{MARK_HEADER}\") then headers:remove(\"x-envoy-internal\") end\nend\n"
+    );
+    json!({
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua",
+        "clear_route_cache": false,
+        "default_source_code": { "inline_string": script },
+    })
 }
 
 /// Makes Envoy close idle connections before the rule's services do. If a service closed a
@@ -82,20 +128,41 @@ pub(super) fn delay_health_checks(gateway: &Gateway<'_>, plan: &mut Plan) {
     }
 }
 
-/// Gives the cluster an upstream filter that removes `x-envoy-internal`, unless it has upstream
-/// filters already.
-///
-/// Envoy adds that header to each direct call, also for a client from the internet.
-fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
-    plan.direct_clusters.extend(cluster.text("name").map(str::to_owned));
+/// Gives each cluster that the filter calls the upstream filter [`NOT_INTERNAL`], and takes it out of
+/// all others.
+pub(super) fn plan_marks(gateway: &Gateway<'_>, plan: &mut Plan) {
+    for cluster in gateway.clusters() {
+        let wanted = cluster.text("name").and_then(|name| plan.called_clusters.get(name)).copied();
+        let Some(ours) = own_upstream_filter(cluster) else {
+            if let Some(wanted) = wanted.filter(|_| !removes_internal_mark(cluster)) {
+                add_filter(cluster, wanted, plan);
+            }
+            continue;
+        };
+
+        let is_script = ours.typed_config_of("Lua").is_some();
+        let present = Some(if is_script { Unmarked::Logins } else { Unmarked::All });
+        // A Latchkey filter that is not planned here may still call the cluster.
+        if wanted == present || (wanted < present && plan.has_other_filters) {
+            continue;
+        }
+
+        if let Some(wanted) = wanted {
+            plan.change(Change::set(ours.path_of("typed_config"), wanted.typed_config()));
+            explain(cluster, wanted, plan);
+        } else if let Some(list) = http_options(cluster).and_then(|it| it.get("http_filters")) {
+            // Two filters are ours and the `upstream_codec` that must end each list. Envoy needs no
+            // codec without other filters, so the whole list goes.
+            let is_all_ours = list.list().len() == 2;
+            plan.change(Change::remove(if is_all_ours { list.path() } else { ours.path() }));
+        }
+    }
+}
+
+fn add_filter(cluster: &Node<'_>, unmarked: Unmarked, plan: &mut Plan) {
+    let ours = json!({ "name": NOT_INTERNAL, "typed_config": unmarked.typed_config() });
     let filters = json!([
-        {
-            "name": NOT_INTERNAL,
-            "typed_config": {
-                "@type": "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation",
-                "mutations": { "request_mutations": [{ "remove": "x-envoy-internal" }] },
-            },
-        },
+        ours,
         {
             "name": "envoy.filters.http.upstream_codec",
             "typed_config": {
@@ -105,37 +172,20 @@ fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
     ]);
 
     match http_options(cluster) {
-        Some(options) if !options.items("http_filters").is_empty() => return,
+        Some(options) if !options.items("http_filters").is_empty() => {
+            plan.change(Change::insert(options.path_of("http_filters"), 0, ours));
+        }
         Some(options) => plan.change(Change::set(options.path_of("http_filters"), filters)),
         None => set_new_option(cluster, "http_filters", filters, plan),
     }
-
-    let name = cluster.text("name").unwrap_or_default();
-    plan.explain(format!("The cluster `{name}` now removes `x-envoy-internal`."));
+    explain(cluster, unmarked, plan);
 }
 
-/// Takes [`NOT_INTERNAL`] out of the clusters that no rule calls directly any more.
-pub(super) fn remove_unused_filters(gateway: &Gateway<'_>, plan: &mut Plan) {
-    // A Latchkey filter that is not planned here may still call any of the clusters directly.
-    if plan.has_other_filters {
-        return;
-    }
-    for cluster in gateway.clusters() {
-        let is_direct = plan.direct_clusters.iter().any(|name| cluster.text("name") == Some(name));
-        let Some(list) = http_options(cluster).and_then(|options| options.get("http_filters"))
-        else {
-            continue;
-        };
-
-        let filters = list.list();
-        let ours =
-            filters.iter().find(|filter| filter.text("name") == Some(NOT_INTERNAL) && !is_direct);
-        if let Some(ours) = ours {
-            // Two filters are ours and the `upstream_codec` that must end each list. Envoy needs no
-            // codec without other filters, so the whole list goes.
-            plan.change(Change::remove(if filters.len() == 2 { list.path() } else { ours.path() }));
-        }
-    }
+fn explain(cluster: &Node<'_>, unmarked: Unmarked, plan: &mut Plan) {
+    let name = cluster.text("name").unwrap_or_default();
+    let from =
+        if unmarked == Unmarked::Logins { " only from calls that ask who a client is" } else { "" };
+    plan.explain(format!("The cluster `{name}` now removes `x-envoy-internal`{from}."));
 }
 
 /// Sets an HTTP option of a cluster that has none in the file. The plan may already have given it

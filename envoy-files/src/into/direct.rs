@@ -62,23 +62,26 @@ pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
         return true;
     }
 
-    // Envoy marks a direct call with `x-envoy-internal`. Only its cluster can remove that mark, and
-    // then removes it from all requests: also those of internal clients, and the calls of other
-    // filters.
-    let mut of_user = target.gateway.managers.iter().filter(|it| !is_generated(&it.listener));
-    let needs_mark = of_user.any(|manager| {
-        manager.node.get("internal_address_config").is_some()
-            || filters::of_user(manager)
-                .any(|filter| clusters.iter().any(|name| calls(filter, name)))
-    });
-
     // A guarded path with `..` in it can take one of the other routes.
     let skips_other_route = reach.others.iter().any(|route| {
         let changes = |level: &Node<'_>| !header_changes(level, Side::Request).is_empty();
         let has_other_cluster = route.clusters().iter().any(|name| !clusters.contains(name));
         route.forwards() && (has_other_cluster || levels(route).iter().any(changes))
     });
-    needs_mark || skips_other_route
+    needs_mark(target, &clusters) || skips_other_route
+}
+
+/// Whether one of the `clusters` may rely on `x-envoy-internal`.
+///
+/// Envoy marks a direct call with that header. Only its cluster can remove the mark, and then removes
+/// it from all requests: also those of internal clients, and the calls of other filters.
+pub(super) fn needs_mark(target: &Target<'_>, clusters: &[&str]) -> bool {
+    let mut of_user = target.gateway.managers.iter().filter(|it| !is_generated(&it.listener));
+    of_user.any(|manager| {
+        manager.node.get("internal_address_config").is_some()
+            || filters::of_user(manager)
+                .any(|filter| clusters.iter().any(|name| calls(filter, name)))
+    })
 }
 
 /// Whether the user has asked for direct calls for this rule.

@@ -72,7 +72,7 @@ pub(super) fn plan<'a>(
         manager::plan(target, request, &kept, &mut plan)?;
     }
 
-    clusters::remove_unused_filters(gateway, &mut plan);
+    clusters::plan_marks(gateway, &mut plan);
     clusters::delay_health_checks(gateway, &mut plan);
     resources::plan(gateway, request, &kept, &mut plan)?;
     Ok(plan)

@@ -98,8 +98,8 @@ pub(super) fn plan(
         if *mode == Mode::Inner && !request.is_live {
             inner::weights::plan(target, reach, plan);
         }
-        if *mode == Mode::Direct {
-            clusters::prepare_direct_calls(target, reach, plan);
+        if *mode == Mode::Direct || rule.asks_who_calls() {
+            clusters::note_calls(target, reach, *mode == Mode::Direct, plan);
         }
     }
     explain_unknown_filters(target, plan);

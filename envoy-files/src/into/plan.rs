@@ -2,12 +2,13 @@
 //! refuse. A `Target` is an HTTP connection manager that gets the Latchkey filter, or already has
 //! it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use latchkey_core::config::{Config, Rule};
 use serde_json::Value;
 
+use super::clusters::Unmarked;
 use crate::edit::{Action, Change};
 use crate::finding::{Findings, Place};
 use crate::input::Document;
@@ -62,8 +63,8 @@ pub(super) struct Plan {
     pub(super) inner: Vec<InternalListener>,
     /// The clusters of the state endpoint in the new file.
     pub(super) state_clusters: Vec<String>,
-    /// The clusters that the planned filters call directly.
-    pub(super) direct_clusters: Vec<String>,
+    /// The clusters that the planned filters call themselves.
+    pub(super) called_clusters: BTreeMap<String, Unmarked>,
     /// Whether the file has Latchkey filters whose calls to upstreams are not planned here. We do
     /// not know which clusters they call.
     pub(super) has_other_filters: bool,

@@ -10,6 +10,12 @@ pub(crate) fn http_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     options.map(|(_, config)| config).find(|config| config.kind() == Some("HttpProtocolOptions"))
 }
 
+/// The upstream filter that `--into` has given `cluster`.
+pub(crate) fn own_upstream_filter<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
+    let filters = http_options(cluster)?.items("http_filters");
+    filters.into_iter().find(|filter| filter.text("name") == Some(super::NOT_INTERNAL))
+}
+
 /// The versions of HTTP for [`protocol`].
 pub(crate) const HTTP_2: u8 = 2;
 pub(crate) const HTTP_3: u8 = 3;

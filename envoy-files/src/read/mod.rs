@@ -34,7 +34,7 @@ pub(crate) use case::Case;
 use cluster::is_static;
 pub(crate) use cluster::{
     HTTP_2, HTTP_3, endpoints, has_tls, http_options, lb_endpoints, may_use_http2,
-    negotiates_protocol, protocol,
+    negotiates_protocol, own_upstream_filter, protocol,
 };
 pub(crate) use conditions::{Changes, Input, removes_token};
 pub(crate) use control_plane::{ControlPlane, SIDECAR_LISTENER};

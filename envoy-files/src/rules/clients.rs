@@ -107,6 +107,9 @@ pub(crate) fn may_share_names(own: &ClientRule, theirs: &ClientRule) -> bool {
 pub(crate) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
     rule.clients().filter_map(|client| match &client.name {
         ClientName::Header(name) => Some(name.as_str()),
-        ClientName::JwtClaim { .. } | ClientName::UriSan | ClientName::Fixed(_) => None,
+        ClientName::JwtClaim { .. }
+        | ClientName::UriSan
+        | ClientName::Login(_)
+        | ClientName::Fixed(_) => None,
     })
 }

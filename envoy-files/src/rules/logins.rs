@@ -4,9 +4,8 @@
 use latchkey_core::config::{ClientName, Rule};
 
 /// The end of each advice that asks for an authentication filter.
-pub(crate) const OWN_LOGINS: &str = "If your service checks logins itself, let Envoy ask it who \
-    calls, or use `client.fixed`. A form or an order also needs its login cookie in \
-    `fingerprint.headers`: see \
+pub(crate) const OWN_LOGINS: &str = "If your service checks logins itself, let the rule ask it who \
+    calls: `\"client\": { \"path\": \"/me\", \"field\": \"id\" }`. See \
     docs/identify.md#your-service-checks-logins";
 
 /// Whether the rule keeps callers' responses apart without an authentication filter.

@@ -178,6 +178,11 @@ pub(crate) fn is_direct(rule: &Rule) -> bool {
     matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. })
 }
 
+/// Whether the filter itself calls the cluster of the rule's routes.
+pub(crate) fn calls_service(rule: &Rule) -> bool {
+    is_direct(rule) || rule.asks_who_calls()
+}
+
 /// The longest time that a client may wait under this rule, in ms.
 pub(crate) fn client_wait_ms(rule: &Rule) -> u64 {
     let execution = match rule.execute {

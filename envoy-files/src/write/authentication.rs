@@ -41,12 +41,13 @@ impl<'a> Authentication<'a> {
                 ClientName::Header(name) => add_new(&mut all.client_headers, name),
                 ClientName::JwtClaim { payload, .. } => add_new(&mut all.jwt_payloads, payload),
                 ClientName::UriSan => all.has_certificates = true,
-                ClientName::Fixed(_) => {}
+                ClientName::Login(_) | ClientName::Fixed(_) => {}
             }
         }
 
+        let has_own_logins = config.rules.iter().any(Rule::asks_who_calls);
         all.has_api_keys = !all.client_headers.is_empty()
-            || (all.jwt_payloads.is_empty() && !all.has_certificates);
+            || (all.jwt_payloads.is_empty() && !all.has_certificates && !has_own_logins);
         // Envoy overwrites each of `client_headers` with the client's name. A rule may read
         // `authorization`, but overwriting that header would destroy the login.
         all.client_headers.retain(|name| !SERVICES_CREDENTIALS.contains(name));

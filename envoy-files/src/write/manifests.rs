@@ -286,7 +286,8 @@ fn assume(values: &Manifests, rules: &Document, config: &Config) -> Result<dump:
 
     let mut notes = Vec::new();
     // A rule that leaves the mode to us gets the internal listener.
-    let asks_for_direct = |rule: &Rule| is_direct(rule) && !rule.has_default_execute;
+    let asks_for_direct =
+        |rule: &Rule| (is_direct(rule) && !rule.has_default_execute) || rule.asks_who_calls();
     if platform == Platform::IstioSidecar && config.rules.iter().any(asks_for_direct) {
         site.mesh.inbound = Some(Inbound::assumed());
         notes.push(SIDECAR_ASSUMED.to_owned());
@@ -326,6 +327,18 @@ fn refuse_client_headers(rules: &Document, config: &Config) -> Findings {
 /// Reports the rules that the manifests of a gateway cannot execute as its routes would.
 fn check_gateway(document: &Document, config: &Config, site: &Site, found: &mut Findings) {
     for (index, rule) in config.rules.iter().enumerate() {
+        if rule.asks_who_calls() && site.policies.direct_clusters.is_empty() {
+            let place = document.places()(&format!("rules[{index}].client"));
+            let what = "these manifests do not remove x-envoy-internal from the call that asks who \
+                        a client is";
+            found.add(
+                Lint::ClientsLookInternal,
+                place,
+                what,
+                "a service that trusts no such header",
+            );
+        }
+
         let Execute::Detached { to, .. } = &rule.execute else { continue };
         let place = document.places()(&format!("rules[{index}].execute"));
         let is_direct = *to == ExecuteTo::Direct && !rule.has_default_execute;
@@ -351,7 +364,7 @@ fn knows_clients_by_certificate(rule: &Rule) -> bool {
     rule.clients().any(|client| match &client.name {
         ClientName::UriSan => true,
         ClientName::Header(name) => name == CERTIFICATE_HEADER,
-        ClientName::JwtClaim { .. } | ClientName::Fixed(_) => false,
+        ClientName::JwtClaim { .. } | ClientName::Login(_) | ClientName::Fixed(_) => false,
     })
 }
 

@@ -372,6 +372,11 @@ const CASES: &[Case] = &[
         it.execute_directly();
         *it.manager(0, "route_config.virtual_hosts.0.request_headers_to_remove") = json!(["x-a"]);
     }),
+    ("login-skips-route", |it| {
+        it.execute_attached();
+        it.configure(|config| config["rules"][0]["client"] = json!({ "path": "/me", "field": "id" }));
+        *it.route(0, "request_headers_to_remove") = json!(["x-user-id"]);
+    }),
     ("direct-without-address", |it| {
         it.execute_directly();
         *it.at("static_resources.clusters.0.type") = json!("ORIGINAL_DST");

@@ -55,7 +55,7 @@ fn json_output_has_the_same_findings() {
           "listener": null,
           "what": "`authorization` names the clients, and changes with each new credential",
           "why": "Keys belong to a client. A renewed credential, a new request id or another address looks like a new client, so a retry with it runs again.",
-          "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`. If your service checks logins itself, let Envoy ask it who calls, or use `client.fixed`. A form or an order also needs its login cookie in `fingerprint.headers`: see docs/identify.md#your-service-checks-logins",
+          "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`. If your service checks logins itself, let the rule ask it who calls: `\"client\": { \"path\": \"/me\", \"field\": \"id\" }`. See docs/identify.md#your-service-checks-logins",
           "docs": "docs/check.md#client-is-credential"
         },
         {

@@ -58,7 +58,7 @@ impl Args for Flags {
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Store", &["store", "data_dir", "audit_", "statistics"]),
     ("Gateways", &["only", "listen", "token_", "secret_", "tls_", "gateway_"]),
-    ("Questions and notifications", &["ask", "notify_", "dashboard_", "webhook_"]),
+    ("Questions and notifications", &["ask", "lookup", "notify_", "dashboard_", "webhook_"]),
     ("Single sign-on", &["admin_oidc_"]),
     ("Dashboard and admin API", &["admin_"]),
     ("Metrics and logs", &["metrics_", "log", "output_"]),

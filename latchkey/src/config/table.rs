@@ -182,6 +182,14 @@ table! {
                Repeatable",
         example: "refunds=https://payments.internal/latchkey",
     };
+    LOOKUP = Row {
+        name: "lookup",
+        kind: Kind::List("RULE=FILE"),
+        default: "",
+        help: "Look the stuck keys of a rule up in your API, as this JSON file says, and resolve \
+               those that are done. Repeatable",
+        example: "payouts=lookup.json",
+    };
     ASK_RATE = Row {
         name: "ask_rate",
         kind: Kind::Count,
@@ -193,8 +201,8 @@ table! {
         name: "ask_ca_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "PEM file with additional CA certificates to trust for the URLs in `ask` and \
-               `ask_trial`",
+        help: "PEM file with additional CA certificates to trust for the URLs in `ask`, \
+               `ask_trial` and `lookup`",
         example: "",
     };
     NOTIFY_URL = Row {

@@ -359,8 +359,8 @@ fn errors_in_the_file_name_the_line() {
         error(&[], &[("LATCHKEY_CONFIG", "/nowhere/latchkey.toml")], None),
     ];
     insta::assert_snapshot!(wrong.join("\n"), @r#"
-    /etc/latchkey.toml:2: unknown field `lisen`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, admin_oidc_ca_file, ask, ask_trial, ask_rate, ask_ca_file, notify_url, notify_ca_file, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
-    /etc/latchkey.toml:1: unknown field `token`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, admin_oidc_ca_file, ask, ask_trial, ask_rate, ask_ca_file, notify_url, notify_ca_file, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
+    /etc/latchkey.toml:2: unknown field `lisen`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, admin_oidc_ca_file, ask, ask_trial, lookup, ask_rate, ask_ca_file, notify_url, notify_ca_file, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
+    /etc/latchkey.toml:1: unknown field `token`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, admin_oidc_ca_file, ask, ask_trial, lookup, ask_rate, ask_ca_file, notify_url, notify_ca_file, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
     store_wait_s (from /etc/latchkey.toml:1): invalid value "4000". Write a number of seconds from 0 to 3600.
     /etc/latchkey.toml:1: `admin_redact` must be a string in quotes.
     /etc/latchkey.toml:2: invalid literal string, expected `'`
@@ -434,12 +434,13 @@ fn sqlite_synchronous_is_an_error_that_says_what_to_write_instead() {
 }
 
 /// `Debug` hides their values, so they have their own tests.
-const WEBHOOK_SETTINGS: [&str; 8] = [
+const WEBHOOK_SETTINGS: [&str; 9] = [
     "ask",
     "ask_ca_file",
     "ask_rate",
     "ask_trial",
     "dashboard_url",
+    "lookup",
     "notify_ca_file",
     "notify_url",
     "webhook_secret_file",

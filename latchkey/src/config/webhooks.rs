@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use latchkey_admin_api::{PrivateAuthorities, WebhookSecrets, WebhookSettings, WebhookUrl};
+use latchkey_admin_api::{Lookup, PrivateAuthorities, WebhookSecrets, WebhookSettings, WebhookUrl};
 use latchkey_core::questions::AskedRules;
 
 use super::settings::Settings;
@@ -22,15 +22,17 @@ pub(super) fn resolve(
     for (row, is_trial) in [(table::ASK, false), (table::ASK_TRIAL, true)] {
         asked = settings.get(row).parse(|text| with_rules(asked.clone(), text, is_trial))?;
     }
-    Ok(WebhookSettings {
+    let webhooks = WebhookSettings {
         secrets: secrets(settings, variables)?,
         asked,
+        lookups: Vec::new(),
         ask_rate: settings.get(table::ASK_RATE).parse(value::count("questions", 1..=1_000))?,
         ask_authorities: authorities(settings, table::ASK_CA_FILE)?,
         notify_authorities: authorities(settings, table::NOTIFY_CA_FILE)?,
         notify_url: settings.get(table::NOTIFY_URL).parse(notify_url)?,
         dashboard_url: settings.get(table::DASHBOARD_URL).parse(dashboard_url)?,
-    })
+    };
+    settings.get(table::LOOKUP).parse(|text| with_lookups(webhooks.clone(), text))
 }
 
 pub(super) fn authorities(
@@ -59,7 +61,8 @@ pub(super) fn check_can_call(
     };
 
     let Some(admin) = admin else {
-        return match first_in_use(&[table::ASK, table::ASK_TRIAL, table::NOTIFY_URL]) {
+        return match first_in_use(&[table::ASK, table::ASK_TRIAL, table::LOOKUP, table::NOTIFY_URL])
+        {
             Some(setting) => Err(setting.error(
                 "the admin API makes these calls, and it is off. Set admin_listen, for example to \
                  127.0.0.1:7072. If another process runs the admin API, set `only` to state.",
@@ -68,14 +71,17 @@ pub(super) fn check_can_call(
         };
     };
 
-    let Some(ask) = first_in_use(&[table::ASK, table::ASK_TRIAL]) else { return Ok(()) };
-    if admin.settings.read_only {
+    if let Some(ask) = first_in_use(&[table::ASK, table::ASK_TRIAL, table::LOOKUP])
+        && admin.settings.read_only
+    {
         return Err(ask.error(
             "this server is read-only, so it cannot store answers or change keys. Turn off \
              admin_read_only, or let another server ask.",
         ));
     }
-    if admin.settings.webhooks.secrets.is_empty() {
+    if let Some(ask) = first_in_use(&[table::ASK, table::ASK_TRIAL])
+        && admin.settings.webhooks.secrets.is_empty()
+    {
         return Err(ask.error(format!(
             "questions are signed, and there is no secret. Set webhook_secret_file or \
              {SECRET_VARIABLE}. Create a secret with `echo \"whsec_$(openssl rand -base64 32)\"`."
@@ -95,6 +101,17 @@ fn with_rules(mut rules: AskedRules, text: &str, is_trial: bool) -> Result<Asked
         })?;
     }
     Ok(rules)
+}
+
+/// Adds the `RULE=FILE` pairs in `text`, which are separated by white space.
+fn with_lookups(mut webhooks: WebhookSettings, text: &str) -> Result<WebhookSettings, String> {
+    for value in text.split_whitespace() {
+        let pair = value.split_once('=').filter(|(_, file)| !file.contains("://"));
+        let (rule, file) = pair.ok_or("write RULE=FILE, as in payouts=lookup.json.")?;
+        let lookup = Lookup::read(Path::new(file))?;
+        webhooks.add_lookup(rule, lookup).map_err(|error| format!("{error}."))?;
+    }
+    Ok(webhooks)
 }
 
 fn notify_url(text: &str) -> Result<Option<WebhookUrl>, String> {

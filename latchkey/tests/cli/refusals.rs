@@ -251,3 +251,23 @@ fn a_change_that_cannot_be_made_is_refused_before_anybody_is_asked() {
         assert!(shown.contains(remedy) && !has_asked, "{command}: {shown}");
     }
 }
+
+#[test]
+fn only_a_previewed_selection_is_released_despite_still_working_and_despite_no_other_doubt() {
+    let world = World::start();
+    for key in ["a", "b"] {
+        world.hold_after(key, 504);
+    }
+    let release = |doubt: &str, more: &[&str]| {
+        let command = ["keys", "release", "--rule", "payments", "--despite", doubt];
+        world.run(&[&command[..], &["--reason", "the process was killed"], more].concat())
+    };
+    let preview = release("still-working", &["--dry-run"]).ok().err;
+    let (_, digest) = preview.trim().rsplit_once("--despite still-working --previewed ").unwrap();
+    let previewed = ["--yes", "--previewed", digest];
+
+    release("still-working", &["--yes"]).code(2);
+    release("still-working,other-key-open", &previewed).code(2);
+    assert_eq!(release("still-working", &previewed).ok().out.matches("released").count(), 2);
+    assert!(world.json(&["audit"]).to_string().contains("still_working"));
+}

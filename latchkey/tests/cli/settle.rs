@@ -131,3 +131,20 @@ fn audit_finds_an_entry_behind_thousands_of_others() {
     let found = world.run(&["audit", "--action", "create_token"]).ok();
     assert_eq!(found.err, "1 entry.\n");
 }
+
+#[test]
+fn a_list_of_finished_work_resolves_its_keys_and_leaves_the_others() {
+    let world = World::start();
+    (1..=3).for_each(|number| world.hold_after(&format!("order-{number}"), 500));
+    let file = world.home.path("done.csv");
+    let settle = ["keys", "settle", file.to_str().unwrap(), "--key", "{reference}", "--yes"];
+    std::fs::write(&file, "reference,status\norder-1,paid\norder-3,failed\n").unwrap();
+    assert!(world.run(&[&settle[..], &["--all-paid"]].concat()).code(2).err.contains("'status'"));
+
+    std::fs::write(&file, "reference,amount\norder-1,5\norder-3,7\n").unwrap();
+    assert!(world.run(&settle).code(1).err.contains("--all-paid"));
+    world.run(&[&settle[..], &["--all-paid", "--reason", "our table"]].concat()).ok();
+    let stuck = world.json(&["keys", "list", "--stuck"]);
+    assert_eq!(stuck["keys"].as_array().unwrap().len(), 1);
+    assert_eq!(stuck["keys"][0]["key"], "order-2");
+}

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use latchkey_core::budget::Budget;
-use latchkey_core::fingerprint::{Candidate, Fingerprint, Secret};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests, Secret};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::key::{KeySyntax, parse};
 use latchkey_core::operation::{
@@ -228,7 +228,12 @@ fn claim(key: &str) -> Claim {
     let fingerprint = Fingerprint { version: 1, secret: "1".to_owned(), digest: [7; 32] };
     Claim {
         execution: ExecutionId([1; 16]),
-        candidates: vec![Candidate { fingerprint, derived_key, recipe: 0 }],
+        candidates: vec![Candidate {
+            fingerprint,
+            derived_key,
+            recipe: 0,
+            parts: PartDigests::default(),
+        }],
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 3,

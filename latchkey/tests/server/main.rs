@@ -15,7 +15,7 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 
 use latchkey_core::budget::Budget;
-use latchkey_core::fingerprint::{Candidate, Fingerprint};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::{ExecutionId, OnAmbiguous, Subject, Terms};
@@ -37,6 +37,7 @@ fn claim(execution: u8) -> Vec<u8> {
             fingerprint: Fingerprint { version: 1, secret: "a".into(), digest: [1; 32] },
             recipe: 0,
             derived_key: "derived".into(),
+            parts: PartDigests::default(),
         }],
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,

@@ -8,6 +8,7 @@ mod arriving;
 mod bodies;
 mod headers;
 pub mod host;
+mod logins;
 mod mailbox;
 mod metrics;
 mod observations;

@@ -9,7 +9,7 @@
 //! *session* in place of a key. A [`Plan`] holds what is known of a guarded request until its body
 //! has arrived.
 
-use latchkey_core::config::{Config, Execute, KeyRule, Part, Rule, RuleMode};
+use latchkey_core::config::{ClientName, Config, Execute, KeyRule, Part, Rule, RuleMode};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key;
@@ -242,19 +242,25 @@ pub(super) fn make_plan(
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
     let client = client::name(&rule.client, &headers, attributes);
+    // The service's answer later replaces the error about the missing name.
+    let asks = matches!(rule.client.name, ClientName::Login(_));
     let (client, previous_clients) = match client::previous_names(rule, &headers, attributes) {
         Ok(previous_clients) => (client, previous_clients),
+        Err(problem) if asks => return Err(problem),
         // If the current name has an error too, report that one.
         Err(problem) => (client.and(Err(problem)), Vec::new()),
     };
+    let has_no_old_name = previous_clients.iter().all(Option::is_none);
 
     // `Ok(None)` means that the rule finds no client, and lets such requests pass unguarded.
     let client = match client {
-        Ok(None) if previous_clients.iter().all(Option::is_none) => return bypass(rule, &headers),
+        Ok(None) if has_no_old_name && !rule.asks_who_calls() => {
+            return bypass(rule, &headers);
+        }
         Ok(client) => Ok(client),
         // Defer the error: only a request with a key needs a client, and the body may have no key
         // either.
-        Err(problem) if !has_key => Err(problem),
+        Err(problem) if !has_key || asks => Err(problem),
         Err(problem) => return Err(problem),
     };
 
@@ -265,7 +271,17 @@ pub(super) fn make_plan(
     }
 
     let is_attached = rule.execute == Execute::Attached;
-    let plan = Plan { rule: index, client, previous_clients, headers, is_attached, pause: None };
+    let would_pass = !has_key && needs_no_key(rule) && !rule.keys().any(KeyRule::reads_body);
+    let plan = Plan {
+        rule: index,
+        client,
+        previous_clients,
+        headers,
+        is_attached,
+        has_key,
+        would_pass,
+        pause: None,
+    };
     Ok(Decision::Guard(Box::new(plan)))
 }
 

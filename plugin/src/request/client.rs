@@ -1,12 +1,15 @@
 //! Finds the name of a request's client: the authenticated caller, whose idempotency keys are kept
 //! apart from those of all others.
 //!
-//! The rule says whether the name is fixed, or comes from a header, a JWT or a certificate.
+//! The rule says whether the name is fixed, or comes from a header, a JWT or a certificate. If it
+//! comes from the service, the request has no name until `filter::logins` has the answer.
 
 use latchkey_core::config::{ClientName, ClientRule, MissingClient, Rule};
 use latchkey_core::http::problem::{Kind, Problem};
+use latchkey_core::request::login::NoName;
 
-use super::{Attributes, Headers};
+use super::{Attributes, Headers, Plan};
+use crate::responses::login_unavailable;
 
 /// The longest name of a client, because every record stores the name. The subject of a certificate
 /// or token is shorter.
@@ -73,12 +76,61 @@ pub(super) fn previous_names(
     Ok(names)
 }
 
+impl Plan {
+    /// The error for a request that has a key and no client, whatever its body is.
+    pub(crate) fn sure_refusal(&self) -> Option<&Problem> {
+        self.client.as_ref().err().filter(|_| self.has_key)
+    }
+
+    /// Takes the service's `answer` about who calls. `version` is the index of the setting that has
+    /// asked, among the rule's clients.
+    pub(crate) fn set_name(&mut self, rule: &Rule, version: usize, answer: Result<String, NoName>) {
+        let Some(client) = rule.clients().nth(version) else { return };
+        let name = answer.map_err(|why| (why, no_name(rule, why))).map(|name| {
+            let name = validate(client, name.into_bytes()).and_then(|it| with_realm(client, it));
+            name.map_err(|fault| invalid_name(client, &fault))
+        });
+
+        let previous =
+            version.checked_sub(1).and_then(|index| self.previous_clients.get_mut(index));
+        match (name, previous) {
+            (Ok(name), None) => self.client = name.map(Some),
+            (Err((_, problem)), None) => self.client = Err(problem),
+            (Ok(Ok(name)), Some(previous)) => *previous = Some(name),
+            // The old login does not know this caller, who then has no old keys.
+            (Err((NoName::Unauthenticated | NoName::Forbidden, _)), Some(_)) => {}
+            // The request is refused already.
+            (_, Some(_)) if self.client.is_err() => {}
+            // Keys may be stored under a name that we cannot use now, so their retries must not run.
+            (Ok(Err(problem)), Some(_)) => self.client = Err(problem),
+            (Err(_), Some(_)) => self.client = Err(login_unavailable(None, rule.retry.backoff)),
+        }
+    }
+}
+
+fn no_name(rule: &Rule, why: NoName) -> Problem {
+    let (status, cause) = match why {
+        NoName::Unauthenticated | NoName::Redirected => (401, "The login is missing or invalid"),
+        NoName::Forbidden => (403, "This login may not ask the service for its own name"),
+        NoName::NotInAnswer => (401, "The service names no client for this login"),
+        NoName::Failed(status) => return login_unavailable(status, rule.retry.backoff),
+    };
+    let detail = format!(
+        "{cause}, so this attempt was not sent. Authenticate, and retry with the same key."
+    );
+    Problem::new(Kind::ClientUnknown, status, detail)
+}
+
 fn read_name(
     rule: &ClientRule,
     headers: &Headers,
     attributes: &dyn Attributes,
 ) -> Result<Option<String>, Fault> {
     let Some(name) = name_without_realm(rule, headers, attributes)? else { return Ok(None) };
+    with_realm(rule, name).map(Some)
+}
+
+fn with_realm(rule: &ClientRule, name: String) -> Result<String, Fault> {
     let name = match &rule.realm {
         Some(realm) => format!("{realm}:{name}"),
         None => name,
@@ -87,7 +139,7 @@ fn read_name(
     if name.len() > CLIENT_BYTES_MAX {
         return Err(Fault::TooLong);
     }
-    Ok(Some(name))
+    Ok(name)
 }
 
 fn name_without_realm(
@@ -110,6 +162,7 @@ fn name_without_realm(
             attributes.get(&[metadata, filters, authn, payload, claim])
         }
         ClientName::UriSan => attributes.get(&URI_SAN),
+        ClientName::Login(_) => None,
     };
 
     match value.filter(|value| !value.is_empty()) {
@@ -143,6 +196,7 @@ fn invalid_name(rule: &ClientRule, fault: &Fault) -> Problem {
         ClientName::Header(name) => format!("`{name}`"),
         ClientName::JwtClaim { claim, .. } => format!("the token's claim `{claim}`"),
         ClientName::UriSan => "the certificate's URI".to_owned(),
+        ClientName::Login(_) => "the service's answer".to_owned(),
         ClientName::Fixed(_) => "the rule".to_owned(),
     };
     let advice = match fault {

@@ -113,6 +113,8 @@ pub(crate) struct ObservedRequest {
     pub(crate) delivery: Delivery,
     /// Whether the request has a payment header, as in x402.
     pub(crate) has_payment: bool,
+    /// Whether its body is above the rule's limit.
+    pub(crate) is_too_large: bool,
 }
 
 impl Plan {
@@ -177,6 +179,7 @@ impl Plan {
                 recipient: None,
                 delivery: self.delivery(body),
                 has_payment: self.has_payment(),
+                is_too_large: false,
             });
         }
 
@@ -188,7 +191,25 @@ impl Plan {
         digests.add_cookies(&mut claim.subject, secrets);
 
         set_names_from_claim(&mut observation, &claim, rule, client)?;
-        Some(ObservedRequest { observation, claim: Some(claim), recipient, delivery, has_payment })
+        let (claim, is_too_large) = (Some(claim), false);
+        Some(ObservedRequest { observation, claim, recipient, delivery, has_payment, is_too_large })
+    }
+
+    /// What observe mode reports about a request that `rule` would have rejected for its size.
+    pub(crate) fn observe_too_large(&self, rule: &Rule, secrets: &[Secret]) -> ObservedRequest {
+        let observation = Observation {
+            client: self.first_shown_client(rule, secrets).unwrap_or_default(),
+            rejected: Kind::PayloadTooLarge.outcome().to_owned(),
+            ..new_observation(rule, &self.headers)
+        };
+        ObservedRequest {
+            observation,
+            claim: None,
+            recipient: None,
+            delivery: self.delivery(&[]),
+            has_payment: self.has_payment(),
+            is_too_large: true,
+        }
     }
 
     /// The observation's name for a request without a key. Hashes the raw bytes, so that requests

@@ -34,9 +34,13 @@ pub struct Plan {
     pub(super) client: Result<Option<String>, Problem>,
     /// The client's name under each previous version of the rule.
     pub(super) previous_clients: Vec<Option<String>>,
-    pub(super) headers: Vec<(String, String)>,
+    pub(crate) headers: Vec<(String, String)>,
     /// Whether Envoy's router sends the request, and not the filter.
     pub(crate) is_attached: bool,
+    /// Whether the headers have a key.
+    pub(super) has_key: bool,
+    /// In observe mode: whether enforcing would let the request pass, because it needs no key.
+    pub(crate) would_pass: bool,
     pub(super) pause: Option<Pause>,
 }
 

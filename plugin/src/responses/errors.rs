@@ -7,7 +7,6 @@
 
 use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{ResponseRule, Rule};
-use latchkey_core::fingerprint::BodyMode;
 use latchkey_core::http::problem::{ErrorFormat, Kind, Problem};
 use latchkey_core::http::retry_after::{Backoff, RetryAfter};
 use latchkey_core::operation::Verdict;
@@ -58,7 +57,7 @@ impl HttpResponse {
             Verdict::Exhausted { last_status } => (exhausted(last_status), Metric::Exhausted),
             Verdict::Held { .. } => (held(rule), Metric::Held),
             Verdict::Asking { .. } => (asking(rule), Metric::Asking),
-            Verdict::Mismatch => (mismatch(rule), Metric::Mismatches),
+            Verdict::Mismatch(parts) => (mismatch(rule, &parts), Metric::Mismatches),
             Verdict::OrderCompleted { status } => (order_completed(status), Metric::OrderCompleted),
             Verdict::MayHavePaid => (may_have_paid(), Metric::Conflicts),
             // This request's own claim was granted earlier and has ended, so only a retry can run.
@@ -203,6 +202,18 @@ pub fn unreachable(again: RetryAfter) -> Problem {
     .retry_after(again)
 }
 
+/// The service has not said who calls. `status` is that of its answer.
+#[must_use]
+pub fn login_unavailable(status: Option<u16>, backoff: Backoff) -> Problem {
+    let answer =
+        status.map_or("no answer that it can read".to_owned(), |it| format!("status {it}"));
+    let detail = format!(
+        "This attempt was not sent: the gateway has asked the service who calls, and got {answer}. \
+         Retry with the same key."
+    );
+    Problem::new(Kind::UpstreamUnavailable, 503, detail).retry_after(backoff.after(ASSUMED_ATTEMPT))
+}
+
 /// The server or its store is unavailable.
 #[must_use]
 pub fn state_unavailable(backoff: Backoff) -> Problem {
@@ -335,32 +346,18 @@ fn held(rule: &Rule) -> Problem {
     )
 }
 
-/// The error for a key that is reused for a different request. It cannot say which part differs,
-/// because the store has only a digest of the first request.
-fn mismatch(rule: &Rule) -> Problem {
-    let mut headers = String::new();
-    if let Some(recipe) = rule.fingerprints.first() {
-        headers.extend(recipe.headers.iter().map(|name| format!("`{name}`, ")));
-    }
-    if rule.has_implied_headers() {
-        headers += "account, preconditions, ";
-        if rule.client.may_be_shared() && !rule.names_credential() {
-            headers += "credentials, ";
-        }
-    }
-    if rule.once_per.is_some() {
-        headers += "order, ";
-    }
-
-    let ignores_body = rule.fingerprints.first().is_some_and(|it| it.body == BodyMode::Ignore);
-    let parts = if ignores_body {
-        format!("{headers}method and URL")
+/// The error for a key that is reused for a different request. `parts` differ, if they are known.
+fn mismatch(rule: &Rule, parts: &[String]) -> Problem {
+    let what = if parts.is_empty() {
+        "A retry needs the same method, URL, body and credential, and the same headers that choose \
+         an account or a version"
+            .to_owned()
     } else {
-        format!("method, host, path, query, {headers}content type, content encoding and body")
+        format!("What differs: {}", parts.join(", "))
     };
     let detail = format!(
-        "This key was used for a different request. A retry needs the same {parts}. Send the \
-         first request unchanged to get its result. Use a new key only for another operation."
+        "This key was used for a different request. {what}. Send the first request unchanged to \
+         get its result. Use a new key only for another operation."
     );
     Problem::new(Kind::KeyReused, rule.mismatch_status, detail)
 }

@@ -10,8 +10,8 @@ mod fitting;
 mod storing;
 
 pub use errors::{
-    overloaded, state_unavailable, too_many_held, unknown, unknown_in_session, unknown_until_asked,
-    unknown_while_listening, unreachable,
+    login_unavailable, overloaded, state_unavailable, too_many_held, unknown, unknown_in_session,
+    unknown_until_asked, unknown_while_listening, unreachable,
 };
 pub(crate) use facts::ResponseFacts;
 pub use fitting::Reader;

@@ -125,7 +125,7 @@ fn each_kind_of_refused_claim_has_its_status_problem_type_retry_after_and_metric
             (409, Kind::AttemptsExhausted, None, Metric::Exhausted),
         ),
         (Verdict::Held { last_status: None }, (409, Kind::OutcomeUnknown, None, Metric::Held)),
-        (Verdict::Mismatch, (422, Kind::KeyReused, None, Metric::Mismatches)),
+        (Verdict::Mismatch(Vec::new()), (422, Kind::KeyReused, None, Metric::Mismatches)),
         (
             Verdict::OverBudget { scope: Scope::Rule, denied: DENIED, window_s: 10 },
             (503, Kind::OverBudget, Some((3, 13)), Metric::OverBudget),
@@ -189,7 +189,7 @@ fn every_latchkey_error_response_and_every_replayed_failure_says_whether_to_retr
     for (verdict, wanted) in [
         (Verdict::Exhausted { last_status: Some(500) }, "false"),
         (Verdict::Held { last_status: None }, "false"),
-        (Verdict::Mismatch, "false"),
+        (Verdict::Mismatch(Vec::new()), "false"),
         (tombstone, "false"),
         (Verdict::RetryLater { after_us: 1 }, "true"),
         (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, "true"),
@@ -229,7 +229,7 @@ fn the_texts_of_all_error_responses_match_the_snapshot() {
         Verdict::Exhausted { last_status: Some(503) },
         Verdict::Exhausted { last_status: None },
         Verdict::Held { last_status: Some(500) },
-        Verdict::Mismatch,
+        Verdict::Mismatch(Vec::new()),
         Verdict::OverBudget { scope: Scope::Rule, denied: DENIED, window_s: 10 },
         Verdict::OverBudget { scope: Scope::Client, denied: DENIED, window_s: 10 },
     ];
@@ -257,7 +257,7 @@ fn the_texts_of_all_error_responses_match_the_snapshot() {
     {"type":"https://latchkey.dev/problems/idempotency-attempts-exhausted","title":"Out of attempts","status":409,"detail":"This key is out of attempts. The last response had status 503. Do not use a new key, because the request may have gone through.","retryable":false}
     {"type":"https://latchkey.dev/problems/idempotency-attempts-exhausted","title":"Out of attempts","status":409,"detail":"This key is out of attempts. The result is unknown. Do not use a new key, because the request may have gone through.","retryable":false}
     {"type":"https://latchkey.dev/problems/idempotency-outcome-unknown","title":"The result of the request is unknown","status":409,"detail":"We could not confirm the result. Do not use a new key, because the request may have gone through.","retryable":false}
-    {"type":"https://latchkey.dev/problems/idempotency-key-reused","title":"Idempotency-Key is already used","status":422,"detail":"This key was used for a different request. A retry needs the same method, host, path, query, account, preconditions, credentials, content type, content encoding and body. Send the first request unchanged to get its result. Use a new key only for another operation.","retryable":false}
+    {"type":"https://latchkey.dev/problems/idempotency-key-reused","title":"Idempotency-Key is already used","status":422,"detail":"This key was used for a different request. A retry needs the same method, URL, body and credential, and the same headers that choose an account or a version. Send the first request unchanged to get its result. Use a new key only for another operation.","retryable":false}
     {"type":"https://latchkey.dev/problems/idempotency-over-budget","title":"Too many retries","status":503,"detail":"This attempt was not sent: the service gets too many retries for the number of new requests. Retry later with the same key.","retryable":true}
     {"type":"https://latchkey.dev/problems/idempotency-over-budget","title":"Too many retries","status":429,"detail":"This attempt was not sent: you send too many retries for the number of new requests. Retry later with the same key.","retryable":true}
     {"type":"https://latchkey.dev/problems/idempotency-outcome-unknown","title":"The result of the request is unknown","status":502,"detail":"The service did not send a complete response. The request may have been processed. Retry with the same key to run it again.","retryable":true}

@@ -37,6 +37,13 @@ impl<'a> Rules<'a> {
         played["mode"] = json!("enforce");
         for rule in played.get_mut("rules").and_then(Value::as_array_mut).into_iter().flatten() {
             rule["mode"] = json!("enforce");
+            // A recording has no service to ask who calls, and no keys under earlier names.
+            if rule["client"].get("path").is_some() {
+                rule["client"] = json!({ "jwt_claim": "sub" });
+            }
+            if let Some(previous) = rule.get_mut("previous").and_then(Value::as_array_mut) {
+                previous.retain(|entry| entry["client"].get("path").is_none());
+            }
         }
         let json = played.to_string().into_bytes();
         Config::from_json(&json)?;
@@ -87,7 +94,7 @@ pub(crate) fn needs_stand_in(rule: &Rule, exchange: &Exchange) -> bool {
         ClientName::Header(name) => {
             exchange.request.header(name).is_none() && !rule.client.is_credential
         }
-        ClientName::JwtClaim { .. } | ClientName::UriSan => true,
+        ClientName::JwtClaim { .. } | ClientName::UriSan | ClientName::Login(_) => true,
         ClientName::Fixed(_) => false,
     }
 }

@@ -231,7 +231,8 @@ impl Driver {
                 let standing = other_order.and_then(|other| {
                     keys.iter().find_map(|key| order::standing_of_key(&other, key.name))
                 });
-                NextStep::Reply { reply: Box::new(Reply::NotClaimed(Verdict::Mismatch)), standing }
+                let mismatch = Verdict::Mismatch(vec!["order".to_owned()]);
+                NextStep::Reply { reply: Box::new(Reply::NotClaimed(mismatch)), standing }
             }
         })
     }

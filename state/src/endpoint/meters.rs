@@ -208,7 +208,7 @@ impl ResultKind {
                 Verdict::RetryLater { .. } => Self::RetryLater,
                 Verdict::Exhausted { .. } => Self::Exhausted,
                 Verdict::Held { .. } => Self::Held,
-                Verdict::Mismatch => Self::Mismatch,
+                Verdict::Mismatch(_) => Self::Mismatch,
                 Verdict::RuleChanged => Self::RuleChanged,
                 Verdict::Spent => Self::Spent,
                 Verdict::OverBudget { .. } => Self::OverBudget,

@@ -68,6 +68,8 @@ pub(crate) struct Who {
     pub(crate) is_not_done_without_error: bool,
     /// Whether a response leaves the outcome unknown, and is no 4xx.
     is_unknown_without_4xx: bool,
+    /// After a mismatch, the parts in which the request differs.
+    pub(crate) differences: Vec<String>,
 }
 
 /// Whether the gateway keeps a claim's client waiting for the key's outcome. Statistics count a
@@ -239,6 +241,7 @@ impl Who {
             error_status: None,
             is_not_done_without_error: false,
             is_unknown_without_4xx: false,
+            differences: Vec::new(),
         }
     }
 
@@ -251,7 +254,13 @@ impl Who {
 
 impl Note {
     /// What the statistics record for an operation that got `reply`.
-    pub(crate) fn new(counted: CountedOperation, reply: &Reply) -> Self {
+    pub(crate) fn new(mut counted: CountedOperation, reply: &Reply) -> Self {
+        if let (CountedOperation::Claim(who), Reply::NotClaimed(Verdict::Mismatch(parts))) =
+            (&mut counted, reply)
+        {
+            who.differences.clone_from(parts);
+        }
+
         let what = counted.counts_as(reply);
         let stored_status = if let Reply::NotClaimed(Verdict::Completed(outcome)) = reply {
             Some(outcome.status)
@@ -438,7 +447,7 @@ fn refused(verdict: &Verdict) -> Option<Statistic> {
         Verdict::RetryLater { .. } | Verdict::RuleChanged => Statistic::RetryLater,
         Verdict::Exhausted { .. } => Statistic::Exhausted,
         Verdict::Held { .. } => Statistic::Held,
-        Verdict::Mismatch => Statistic::Mismatches,
+        Verdict::Mismatch(_) => Statistic::Mismatches,
         Verdict::OverBudget { .. } => Statistic::OverBudget,
         // A late copy of a claim that was answered before.
         Verdict::Spent => return None,

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use latchkey_core::budget::{Budget, Denied, Scope};
-use latchkey_core::fingerprint::{Candidate, Fingerprint};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
@@ -75,7 +75,12 @@ fn terms() -> Terms {
 
 fn candidate() -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: "a".into(), digest: [1; 32] };
-    Candidate { fingerprint, derived_key: "derived".into(), recipe: 0 }
+    Candidate {
+        fingerprint,
+        derived_key: "derived".into(),
+        recipe: 0,
+        parts: PartDigests::default(),
+    }
 }
 
 fn claim(rule: &str, client: &str) -> Operation {
@@ -170,7 +175,7 @@ fn each_reply_to_an_operation_counts_under_at_most_one_statistic() {
         (claimed(1, true), None),
         (refused(Verdict::Completed(outcome())), Some(Statistic::Replays)),
         (refused(Verdict::InProgress { age_us: 1, lease_left_us: 1 }), Some(Statistic::Conflicts)),
-        (refused(Verdict::Mismatch), Some(Statistic::Mismatches)),
+        (refused(Verdict::Mismatch(Vec::new())), Some(Statistic::Mismatches)),
         (refused(Verdict::RetryLater { after_us: 1 }), Some(Statistic::RetryLater)),
         (refused(Verdict::Held { last_status: None }), Some(Statistic::Held)),
         (
@@ -182,7 +187,7 @@ fn each_reply_to_an_operation_counts_under_at_most_one_statistic() {
         (refused(Verdict::Spent), None),
         (Reply::Void, None),
     ];
-    let fenced = Reply::Fenced(Verdict::Mismatch);
+    let fenced = Reply::Fenced(Verdict::Mismatch(Vec::new()));
     for (reply, what) in claims {
         assert_eq!(note(&claim("r", "c"), &reply).what, what, "{reply:?}");
     }
@@ -211,7 +216,7 @@ async fn a_batch_is_counted_by_rule_client_and_latency() {
     let (statistics, world) = (Statistics::default(), World::start().await);
     let notes = [
         note(&claim("r", "a"), &claimed(1, false)),
-        note(&claim("r", "a"), &Reply::NotClaimed(Verdict::Mismatch)),
+        note(&claim("r", "a"), &Reply::NotClaimed(Verdict::Mismatch(Vec::new()))),
         note(&complete("r", "b"), &Reply::Reported),
         note(&fail(), &Reply::Reported),
         note(

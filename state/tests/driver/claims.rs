@@ -204,12 +204,18 @@ async fn a_different_request_is_a_mismatch_in_every_state_of_a_key_that_may_have
         let before = world.record(key).await;
         // The mismatched request has stricter settings too, which the record must not adopt.
         let claim = Claim { terms: terms(OnAmbiguous::Hold), ..mismatched(7) };
-        assert_eq!(world.claim_as(key, claim).await, Reply::NotClaimed(Verdict::Mismatch));
-        assert_eq!(world.claim_as(key, mismatched(1)).await, Reply::NotClaimed(Verdict::Mismatch));
+        assert_eq!(
+            world.claim_as(key, claim).await,
+            Reply::NotClaimed(Verdict::Mismatch(Vec::new()))
+        );
+        assert_eq!(
+            world.claim_as(key, mismatched(1)).await,
+            Reply::NotClaimed(Verdict::Mismatch(Vec::new()))
+        );
         assert_eq!(world.record(key).await, before, "key {key}");
     }
     let none = Claim { candidates: vec![], ..claim(1) };
-    assert_eq!(world.claim_as(5, none).await, Reply::NotClaimed(Verdict::Mismatch));
+    assert_eq!(world.claim_as(5, none).await, Reply::NotClaimed(Verdict::Mismatch(Vec::new())));
     assert_eq!(world.record(5).await, None);
 }
 

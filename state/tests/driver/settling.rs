@@ -48,7 +48,7 @@ async fn the_owner_renews_its_lease_and_other_executions_are_fenced_off() {
     let fenced = Reply::Fenced(Verdict::Completed(response(1)));
     assert_eq!(world.renew(1, &ticket).await, fenced);
     let mismatched = Ticket { candidate: candidate(2, "2026-12"), ..ticket };
-    assert_eq!(world.renew(1, &mismatched).await, Reply::Fenced(Verdict::Mismatch));
+    assert_eq!(world.renew(1, &mismatched).await, Reply::Fenced(Verdict::Mismatch(Vec::new())));
 }
 
 #[tokio::test]
@@ -118,7 +118,10 @@ async fn completing_a_record_keeps_the_fingerprint_and_erases_the_plaintext_idem
     assert_eq!((after.candidate, after.subject), (before.candidate, subject));
     let replay = Reply::NotClaimed(Verdict::Completed(response(1)));
     assert_eq!(world.claim(1, 2).await, replay);
-    assert_eq!(world.claim_as(1, mismatched(3)).await, Reply::NotClaimed(Verdict::Mismatch));
+    assert_eq!(
+        world.claim_as(1, mismatched(3)).await,
+        Reply::NotClaimed(Verdict::Mismatch(Vec::new()))
+    );
 }
 
 #[tokio::test]
@@ -127,7 +130,10 @@ async fn a_completion_restores_a_lost_record() {
     let ticket = foreign(Fence(world.now().0 - SECOND_US));
     assert_eq!(world.complete(1, &ticket, response(1)).await, Reply::Reported);
     assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(Verdict::Completed(response(1))));
-    assert_eq!(world.claim_as(1, mismatched(2)).await, Reply::NotClaimed(Verdict::Mismatch));
+    assert_eq!(
+        world.claim_as(1, mismatched(2)).await,
+        Reply::NotClaimed(Verdict::Mismatch(Vec::new()))
+    );
     assert_eq!(world.counts().await.restored, 1);
     assert!(world.listed(10).await.is_empty());
 }
@@ -193,7 +199,7 @@ async fn completing_a_key_with_another_requests_fingerprint_is_rejected_as_a_mis
     let ticket = world.win(1, 1).await;
     let before = world.record(1).await;
     let other = Ticket { candidate: candidate(2, "2026-12"), ..ticket };
-    let mismatch = Reply::Fenced(Verdict::Mismatch);
+    let mismatch = Reply::Fenced(Verdict::Mismatch(Vec::new()));
     assert_eq!(world.complete(1, &other, response(1)).await, mismatch);
     assert_eq!(world.record(1).await, before);
 }
@@ -241,7 +247,7 @@ async fn a_failure_report_without_a_fencing_token_is_accepted_only_if_the_reques
         let fail = Fail { fence: None, fingerprint: None, status: None, ..fail(&ticket, kind) };
         FilterEvent::Fail(fail)
     };
-    let fenced = Reply::Fenced(Verdict::Mismatch);
+    let fenced = Reply::Fenced(Verdict::Mismatch(Vec::new()));
     assert_eq!(world.filter(1, unanswered(FailKind::Ambiguous)).await, fenced);
     assert_eq!(world.filter(1, unanswered(FailKind::NotDone)).await, fenced);
     assert_eq!(world.filter(1, unanswered(FailKind::NeverSent)).await, Reply::Reported);

@@ -327,7 +327,7 @@ async fn a_real_webhooks_late_success_takes_its_key_back_from_a_forged_event() {
         world.claim_as(0, event(0, 3)).await,
         Reply::NotClaimed(Verdict::Completed(response(7)))
     );
-    assert_eq!(world.claim_as(0, forged()).await, Reply::NotClaimed(Verdict::Mismatch));
+    assert_eq!(world.claim_as(0, forged()).await, Reply::NotClaimed(Verdict::Mismatch(Vec::new())));
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use latchkey_core::budget::Budget;
-use latchkey_core::fingerprint::{Candidate, Fingerprint};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, OperatorReply, Reply,
@@ -193,7 +193,12 @@ pub(crate) fn candidate(request: u8, secret: &str) -> Candidate {
     let mut digest = [request; 32];
     digest[0] = secret.len() as u8;
     let fingerprint = Fingerprint { version: 1, secret: secret.to_owned(), digest };
-    Candidate { fingerprint, derived_key: format!("derived-{secret}"), recipe: 0 }
+    Candidate {
+        fingerprint,
+        derived_key: format!("derived-{secret}"),
+        recipe: 0,
+        parts: PartDigests::default(),
+    }
 }
 
 pub(crate) fn terms(on_ambiguous: OnAmbiguous) -> Terms {

@@ -228,15 +228,22 @@ fn variable(name: &str) -> Option<PathBuf> {
     std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
-/// The folder that this program was built in, without the `deps` of test programs.
+/// If this program is a test, the folder of its profile. Cargo puts a test into
+/// `PROFILE/build/PACKAGE/HASH/out`.
+#[must_use]
+pub fn profile_of_test() -> Option<PathBuf> {
+    let here = std::env::current_exe().ok()?;
+    let is_test = here.parent()?.ends_with("out");
+    here.ancestors().nth(5).filter(|_| is_test).map(Path::to_path_buf)
+}
+
+/// The folder with the programs that were built with this one.
 pub(crate) fn binaries() -> anyhow::Result<PathBuf> {
-    if let Some(binaries) = variable("LATCHKEY_BINARIES") {
+    if let Some(binaries) = variable("LATCHKEY_BINARIES").or_else(profile_of_test) {
         return Ok(binaries);
     }
     let here = std::env::current_exe()?;
-    let folder = here.parent().context("this program is in no folder")?;
-    let folder = if folder.ends_with("deps") { folder.parent() } else { Some(folder) };
-    folder.map(Path::to_path_buf).context("this program is in no target folder")
+    here.parent().map(Path::to_path_buf).context("this program is in no folder")
 }
 
 fn existing(path: PathBuf, what: &str) -> anyhow::Result<PathBuf> {

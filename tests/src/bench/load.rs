@@ -159,6 +159,10 @@ impl Load {
             let _ = write!(into, "\r\n{LABEL_HEADER}: ");
             self.keys.write(into, connection, number);
         }
+        if self.proxy == Proxy::Asking {
+            // Envoy removes the API key.
+            let _ = write!(into, "\r\nauthorization: Bearer {}", Client::Acme.api_key());
+        }
         into.extend_from_slice(b"\r\n\r\n");
         into.resize(into.len() + self.body, b'x');
     }

@@ -57,6 +57,8 @@ pub enum Proxy {
     Direct,
     /// The same, with `store.answer: at_once`.
     AtOnce,
+    /// The same, with a rule that asks the service who calls, and remembers the answer.
+    Asking,
     /// Envoy with the filter, through an internal listener.
     Listener,
     /// Envoy with the filter, which only observes.
@@ -152,8 +154,9 @@ impl Case {
 /// When a stage does not start, or a response is wrong.
 pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Report> {
     // More rules and loads make an Envoy slower, so the deployments that are compared do not get them.
-    let mut others =
-        [Proxy::Bare, Proxy::AtOnce, Proxy::Listener, Proxy::Observed].map(Case::first).to_vec();
+    let mut others = [Proxy::Bare, Proxy::AtOnce, Proxy::Asking, Proxy::Listener, Proxy::Observed]
+        .map(Case::first)
+        .to_vec();
     if plan.peer {
         others.extend([Case::first(Proxy::Peer), Case::replayed(Proxy::Peer)]);
     }
@@ -190,6 +193,7 @@ impl Proxy {
         match self {
             Self::Bare | Self::Direct => "/direct",
             Self::AtOnce => "/at-once",
+            Self::Asking => "/asking",
             Self::Observed => "/observed",
             Self::Listener => "/payments",
             Self::Peer => PEER_PATH,

@@ -195,6 +195,7 @@ impl Row {
             Proxy::Bare => "Envoy alone".to_owned(),
             Proxy::Direct => format!("Latchkey, {store}{build}{tls}{http}{labels}{once_per}"),
             Proxy::AtOnce => format!("Latchkey, {store}, at once"),
+            Proxy::Asking => format!("Latchkey, {store}, asks who calls"),
             Proxy::Listener => format!("Latchkey, {store}, internal listener"),
             Proxy::Observed => format!("Latchkey, {store}, observe mode"),
             Proxy::Peer => format!("idempotent-proxy-server, {store}"),

@@ -17,12 +17,13 @@ pub(super) struct Site {
     cases: Vec<Case>,
 }
 
-/// Adds rules like `direct` for [`Proxy::AtOnce`] and [`Proxy::Observed`].
+/// Adds rules like `direct` for [`Proxy::AtOnce`], [`Proxy::Asking`] and [`Proxy::Observed`].
 fn add_rules(setup: &mut Setup) -> anyhow::Result<()> {
     let like_direct = setup.rule("direct").clone();
     let rules = setup.filter["rules"].as_array_mut().context("no rules")?;
     for (proxy, field, value) in [
         (Proxy::AtOnce, "store", json!({ "answer": "at_once" })),
+        (Proxy::Asking, "client", json!({ "path": "/me", "field": "id" })),
         (Proxy::Observed, "mode", json!("observe")),
     ] {
         let mut rule = like_direct.clone();
@@ -107,7 +108,7 @@ impl Site {
     fn gateway(&self, proxy: Proxy) -> &Gateway {
         match proxy {
             Proxy::Bare => self.stage.bare(),
-            Proxy::Direct | Proxy::AtOnce | Proxy::Listener | Proxy::Observed => {
+            Proxy::Direct | Proxy::AtOnce | Proxy::Asking | Proxy::Listener | Proxy::Observed => {
                 self.stage.first_gateway()
             }
             Proxy::Peer => &self.stage.peer().gateway,
@@ -119,7 +120,9 @@ impl Site {
         let mut processes = vec![("envoy", gateway.process().pid())];
         let server: &Service = match proxy {
             Proxy::Bare => return processes,
-            Proxy::Direct | Proxy::AtOnce | Proxy::Listener | Proxy::Observed => &self.stage.server,
+            Proxy::Direct | Proxy::AtOnce | Proxy::Asking | Proxy::Listener | Proxy::Observed => {
+                &self.stage.server
+            }
             Proxy::Peer => &self.stage.peer().server,
         };
         processes.push(("server", server.pid()));

@@ -46,8 +46,7 @@ fn idle() -> MutexGuard<'static, Vec<(Place, Service)>> {
 
 /// Whether this program is a test. The demo and the benchmarks start Envoy as users do.
 pub(super) fn is_used() -> bool {
-    let is_test =
-        std::env::current_exe().is_ok_and(|it| it.parent().is_some_and(|it| it.ends_with("deps")));
+    let is_test = crate::tools::profile_of_test().is_some();
     is_test && std::env::var_os("LATCHKEY_OWN_ENVOYS").is_none()
 }
 

@@ -7,7 +7,7 @@ use latchkey_core::http::problem::{ErrorFormat, Kind, Problem};
 use latchkey_tests::manual::{ROOT, pages};
 
 /// Tests have no internet. Open an address before you add it here.
-const PUBLIC: [&str; 40] = [
+const PUBLIC: [&str; 41] = [
     "https://api.slack.com/reference/surfaces/formatting#escaping",
     "https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md",
     "https://aws.amazon.com/rds/details/multi-az/",
@@ -31,6 +31,7 @@ const PUBLIC: [&str; 40] = [
     "github.com/envoyproxy/gateway",
     "github.com/google/uuid",
     "github.com/hashicorp/go-retryablehttp",
+    "github.com/pocketbase/pocketbase",
     "https://keepachangelog.com",
     "https://owasp.org/www-project-secure-headers/",
     "https://redis.io/docs/latest/develop/reference/eviction/",

@@ -32,8 +32,8 @@ pub(crate) fn server(
     time: u64,
 ) -> anyhow::Result<Vec<u8>> {
     let mut system = Tree::default();
-    for library in libraries(path)? {
-        system.program(library.trim_start_matches('/'), read(Path::new(&library))?);
+    for (place, library) in libraries(path)? {
+        system.program(place.trim_start_matches('/'), read(Path::new(&library))?);
     }
     let authorities =
         read(Path::new(AUTHORITIES)).context("install the package ca-certificates")?;
@@ -58,14 +58,29 @@ pub(crate) fn server(
 }
 
 /// The loader and the libraries that a program is linked to. Since glibc 2.34, it needs no others to
-/// resolve names.
-fn libraries(program: &Path) -> anyhow::Result<Vec<String>> {
+/// resolve names. Returns the place of each in the image, and on this machine.
+///
+/// The image has no `ld.so.cache`. So all libraries go next to the C library, where the loader looks.
+fn libraries(program: &Path) -> anyhow::Result<Vec<(String, String)>> {
     let output = Command::new("ldd").arg(program).output().context("cannot run ldd")?;
     ensure!(output.status.success(), "ldd cannot read {}", program.display());
     let text = String::from_utf8(output.stdout)?;
-    let path =
-        |line: &str| line.split_whitespace().find(|it| it.starts_with('/')).map(str::to_owned);
-    Ok(text.lines().filter_map(path).collect())
+    let libc = text.split_whitespace().find_map(|word| word.strip_suffix("/libc.so.6"));
+
+    let mut libraries = Vec::new();
+    for line in text.lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            [name, "=>", file, ..] => {
+                let folder = libc.context("ldd names no C library")?;
+                libraries.push((format!("{folder}/{name}"), file.to_owned()));
+            }
+            [loader, ..] if loader.starts_with('/') => {
+                libraries.push((loader.into(), loader.into()))
+            }
+            _ => {}
+        }
+    }
+    Ok(libraries)
 }
 
 fn archive(name: &str, layers: &[Tree], run: &Value, time: u64) -> anyhow::Result<Vec<u8>> {

@@ -97,7 +97,7 @@ fn name(program: &str) -> String {
     format!("{}/{}", std::env::var("CARGO_PKG_NAME").unwrap_or_default(), target_name(program))
 }
 
-/// For example `driver` for `target/debug/deps/driver-824d`.
+/// For example `driver` for `…/out/driver-824d`.
 fn target_name(program: &str) -> &str {
     let file = program.rsplit('/').next().unwrap_or(program);
     file.rsplit_once('-').map_or(file, |(name, _hash)| name)

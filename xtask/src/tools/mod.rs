@@ -17,6 +17,7 @@ mod folder;
 mod go;
 mod maven;
 mod npm;
+mod pocketbase;
 mod python;
 mod site;
 
@@ -56,6 +57,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("compose", compose),
     ("control-plane", control_plane),
     ("envoy", envoy),
+    ("gitea", || conda::program("gitea", "bin/gitea")),
     ("go", go::go),
     ("grafana-sdk", grafana_sdk),
     ("grpc", || node_modules("grpc")),
@@ -72,6 +74,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("node", node),
     ("peer", peer),
     ("playwright", || python::modules("playwright")),
+    ("pocketbase", pocketbase::pocketbase),
     ("postgres", postgres),
     ("pretix", || python::modules("pretix")),
     ("promtool", promtool),

@@ -13,10 +13,13 @@ use latchkey_core::record::LocationDigest;
 pub(crate) enum Grounds {
     /// A person has looked at this one key, and overrides doubts of these kinds.
     OneKey { despite: Vec<DoubtKind> },
-    /// A person has selected several keys.
-    Selection,
+    /// A person has selected several keys. A killed process stops all of its work at once, so they
+    /// can know that much about all keys.
+    Selection { has_service_stopped: bool },
     /// A line of a payment provider's export asks for the decision.
     File(Evidence),
+    /// A record in the service's own API shows the request as done.
+    Lookup(Evidence),
     /// The upstream service has answered the server's question whether the request took effect.
     Answer,
     /// The key replays a stored error that shows no sign of an effect, and is deleted so that its
@@ -36,17 +39,23 @@ pub(super) struct Weighed {
 impl Grounds {
     pub(super) const fn evidence(&self) -> Option<Evidence> {
         match self {
-            Self::File(evidence) => Some(*evidence),
-            Self::OneKey { .. } | Self::Selection | Self::Answer | Self::StoredError { .. } => None,
+            Self::File(evidence) | Self::Lookup(evidence) => Some(*evidence),
+            Self::OneKey { .. }
+            | Self::Selection { .. }
+            | Self::Answer
+            | Self::StoredError { .. } => None,
         }
     }
 
-    /// Splits `doubts`. Only a person who has looked at this one key overrides any: those of the
+    /// Splits `doubts`. A person who has looked at this one key overrides those of the
     /// kinds in `despite`, and with `force` the doubt that the service may still be working.
     pub(super) fn weigh(&self, doubts: Vec<Doubt>, force: bool) -> Weighed {
         let overrides = |doubt: &Doubt| match self {
             Self::OneKey { despite } => doubt.is_overridden(despite, force),
-            Self::Selection | Self::File(_) | Self::Answer | Self::StoredError { .. } => false,
+            Self::Selection { has_service_stopped } => {
+                *has_service_stopped && doubt.kind == DoubtKind::StillWorking
+            }
+            Self::File(_) | Self::Lookup(_) | Self::Answer | Self::StoredError { .. } => false,
         };
         let (overridden, standing) = doubts.into_iter().partition(overrides);
         Weighed { overridden, standing }
@@ -58,9 +67,14 @@ impl Grounds {
         let kinds: Vec<_> = doubts::kinds(standing).into_iter().map(DoubtKind::name).collect();
         let how = match self {
             Self::OneKey { .. } => "If you are sure, repeat the change",
-            Self::Selection | Self::File(_) | Self::Answer | Self::StoredError { .. } => {
-                "If you are sure, change this key on its own"
+            Self::Selection { .. } if kinds == [DoubtKind::StillWorking.name()] => {
+                "If you are sure, repeat the change"
             }
+            Self::Selection { .. }
+            | Self::File(_)
+            | Self::Lookup(_)
+            | Self::Answer
+            | Self::StoredError { .. } => "If you are sure, change this key on its own",
         };
         format!(
             "{} Nothing was changed. {how} with --despite {}, or `despite` in the API.",

@@ -6,7 +6,7 @@
 //!
 //! A key's *identity* is its digest in the store. A *doubt* is a fact that speaks against a change,
 //! and `despite` lists the kinds of doubts that the operator overrides. A change's *grounds* say
-//! whether a person has looked at this one key, because only then can doubts be overridden.
+//! whether a person has looked at this one key, because only then can any doubt be overridden.
 
 use std::sync::Arc;
 
@@ -14,6 +14,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, SeenKey,
     Selected,
@@ -133,9 +134,9 @@ pub(crate) async fn forget(
 pub(crate) async fn bulk_release(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(BulkRelease { keys, reason, force }, _memory_permit): Body<BulkRelease>,
+    Body(BulkRelease { keys, reason, force, despite }, _memory_permit): Body<BulkRelease>,
 ) -> ApiResult<Json<BulkOperated>> {
-    let what = What::Release { force, grounds: grounds_of(&keys) };
+    let what = What::Release { force, grounds: grounds_of(&keys, despite)? };
     change_several_keys(admin, &actor, keys, Command { reason, what }).await
 }
 
@@ -152,8 +153,8 @@ pub(crate) async fn bulk_resolve(
     Operator(actor): Operator,
     Body(resolve, _memory_permit): Body<BulkResolve, RESOLVE_BYTES_MAX>,
 ) -> ApiResult<Json<BulkOperated>> {
-    let BulkResolve { keys, reason, force, status, response } = resolve;
-    let grounds = grounds_of(&keys);
+    let BulkResolve { keys, reason, force, status, response, despite } = resolve;
+    let grounds = grounds_of(&keys, despite)?;
     let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
     change_several_keys(admin, &actor, keys, Command { reason, what }).await
 }
@@ -162,8 +163,18 @@ pub(crate) async fn bulk_resolve(
 /// only for a single key.
 ///
 /// The command line sends a single key as a bulk change too, and its `--force` must count.
-const fn grounds_of(keys: &[Selected]) -> Grounds {
-    if keys.len() == 1 { Grounds::OneKey { despite: Vec::new() } } else { Grounds::Selection }
+fn grounds_of(keys: &[Selected], despite: Vec<DoubtKind>) -> ApiResult<Grounds> {
+    if despite.iter().any(|kind| *kind != DoubtKind::StillWorking) {
+        let why = "despite: only `still_working` can be overridden for several keys. Change each \
+                   key with another doubt on its own.";
+        return Err(ApiError::unprocessable(why));
+    }
+
+    Ok(if keys.len() == 1 {
+        Grounds::OneKey { despite }
+    } else {
+        Grounds::Selection { has_service_stopped: !despite.is_empty() }
+    })
 }
 
 /// Does `command` to each of `keys`, and returns an outcome for each.

@@ -102,8 +102,7 @@ async fn make_due(
 
     // This server cannot ask about the key now. The rest only finds the reason to show.
     let Moment { now, resumed_at, .. } = admin.driver.moment();
-    let address =
-        admin.settings.webhooks.asked.find(&record.subject.namespace, &record.subject.rule);
+    let address = admin.settings.webhooks.asked.for_key(&record.subject);
     Ok(NextQuestion::Refused(if !record.needs_decision(now, resumed_at) {
         "The key's outcome is not unknown."
     } else if address.is_none() {

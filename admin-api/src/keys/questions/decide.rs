@@ -12,9 +12,10 @@ use std::sync::Arc;
 
 use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
 use latchkey_api::problem::Code;
+use latchkey_core::doubt::{Case, Decision, Evidence, NamedBy};
 use latchkey_core::label::Standing;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
-use latchkey_core::record::{Outcome, Record};
+use latchkey_core::record::{FinalKind, Outcome, Record};
 use latchkey_core::transition::duplicates::{Cause, Finding};
 use latchkey_state::StoreError;
 use latchkey_state::duplicates::Duplicate;
@@ -25,14 +26,18 @@ use tracing::warn;
 use super::find::AskedKey;
 use super::success;
 use crate::Admin;
+use crate::auth::scope::Scope;
 use crate::auth::{Actor, names};
 use crate::http::problem::ApiResult;
-use crate::keys::doubts::OTHER_KEYS_UNREADABLE;
+use crate::keys::doubts::{OTHER_KEYS_UNREADABLE, Search, of_case, other_keys};
 use crate::keys::operations::{Grounds, Requester, Target, What, commit, prepare, supplied};
 use crate::questions::answer::{DoneResult, InvalidResult, kind_of, printable};
+use crate::questions::history::AskedAttempt;
 use crate::webhooks::host_of;
 
 const CHANGED: &str = "The key has changed meanwhile, so the answer has not decided it.";
+
+const UNCONFIRMED: &str = "The store did not confirm the answer.";
 
 const TRIAL: &str = "Trial mode: the answer has changed nothing.";
 
@@ -76,7 +81,7 @@ pub(super) async fn done(
         Ok(Some(warning)) => resolve(admin, key, question_id, result).await.with_warning(warning),
         Err(error) => {
             warn!(identity = %key.attempt.identity.to_hex(), %error, "cannot store the answer \"done\"");
-            Next::AskAgain("The store did not confirm the answer.".to_owned())
+            Next::AskAgain(UNCONFIRMED.to_owned())
         }
     }
 }
@@ -114,6 +119,40 @@ async fn resolve(
 
     let what = What::Resolve { outcome, force: false, grounds: Grounds::Answer };
     follow_answer(admin, key, question_id, &what).await
+}
+
+/// Resolves a key whose record a lookup has found. Its retries get a status, and never the API's
+/// answer, which was made for the lookup's own credential.
+pub(super) async fn found(
+    admin: &Arc<Admin>,
+    key: &AskedKey<'_>,
+    question_id: &str,
+    evidence: Evidence,
+) -> Next {
+    let (status, kind) = (201, FinalKind::Succeeded);
+    let AskedAttempt { identity, record, .. } = key.attempt;
+
+    // Store a success that nothing doubts before the key is resolved. It then speaks against a
+    // release that an operator has proposed, or makes at this moment.
+    let search = Search::Whole(NamedBy::Label);
+    let others = other_keys(admin, &Scope::ALL, &[(identity, record)], search).await;
+    let others = &others.into_iter().next().unwrap_or_default();
+    let case = Case { record, decision: Decision::Resolve(kind), evidence: Some(evidence), others };
+    let mut warning = None;
+    if of_case(admin, &case).is_empty() {
+        match success::note(admin, &key.attempt, status, kind).await {
+            Ok(noted) => warning = noted,
+            Err(_) => return Next::AskAgain(UNCONFIRMED.to_owned()),
+        }
+    }
+
+    let outcome = Outcome::Tombstone { status, location: None };
+    let what = What::Resolve { outcome, force: false, grounds: Grounds::Lookup(evidence) };
+    let next = follow_answer(admin, key, question_id, &what).await;
+    match warning {
+        Some(warning) => next.with_warning(warning),
+        None => next,
+    }
 }
 
 /// Lets the next retry run, unless the service has called the key done before.
@@ -190,7 +229,11 @@ async fn change_key(
 
     let actor = actor(key, question_id);
     let answer = if is_done { "done" } else { "not done" };
-    let reason = format!("The service has answered \"{answer}\" for attempt {}.", record.attempt);
+    let reason = if key.attempt.is_lookup {
+        format!("A lookup has found the finished record of attempt {}.", record.attempt)
+    } else {
+        format!("The service has answered \"{answer}\" for attempt {}.", record.attempt)
+    };
 
     let target =
         Target { identity, seen: SeenKey { fence: record.fence.0, revision: record.revision } };

@@ -14,19 +14,22 @@ use latchkey_state::{Moment, Name, StoreError};
 use super::queue::WaitingKey;
 use crate::Admin;
 use crate::questions::history::{self, AskedAttempt};
+use crate::webhooks::Lookup;
 
 /// A key that this server can ask about now. Its history says whether a question is due.
 pub(super) struct AskedKey<'a> {
     pub(super) attempt: AskedAttempt<'a>,
     pub(super) url: &'a str,
+    /// Set if the key is looked up at `url`, and not asked about.
+    pub(super) lookup: Option<&'a Lookup>,
 }
 
 impl<'a> AskedKey<'a> {
     /// `None` if the key's rule has no address, its outcome is known, or a gateway still waits for
     /// a late response. Nobody asks about a key that was only observed either.
     pub(super) fn of(admin: &'a Admin, identity: Identity, record: &'a Record) -> Option<Self> {
-        let subject = &record.subject;
-        let rule = admin.settings.webhooks.asked.find(&subject.namespace, &subject.rule)?;
+        let rule = admin.settings.webhooks.asked.for_key(&record.subject)?;
+        let lookup = rule.lookup.map(|index| &admin.settings.webhooks.lookups[index]);
         if record.is_observed() {
             return None;
         }
@@ -34,8 +37,14 @@ impl<'a> AskedKey<'a> {
         let Moment { now, resumed_at, .. } = admin.driver.moment();
         let unknown =
             record.unknown_outcome(now, resumed_at).filter(|unknown| unknown.may_ask(now))?;
-        let attempt = AskedAttempt { identity, record, is_trial: rule.is_trial, unknown };
-        Some(Self { attempt, url: &rule.url })
+        let attempt = AskedAttempt {
+            identity,
+            record,
+            is_trial: rule.is_trial,
+            is_lookup: lookup.is_some(),
+            unknown,
+        };
+        Some(Self { attempt, url: &rule.url, lookup })
     }
 }
 

@@ -123,9 +123,13 @@ impl Queue {
             Some(Answer::NoAnswer) => {
                 self.failures_in_a_row = self.failures_in_a_row.saturating_add(1)
             }
-            Some(Answer::Done | Answer::NotDone | Answer::StillWorking) => {
-                self.failures_in_a_row = 0
-            }
+            Some(
+                Answer::Done
+                | Answer::NotDone
+                | Answer::StillWorking
+                | Answer::NotFound
+                | Answer::Unclear,
+            ) => self.failures_in_a_row = 0,
             None => {}
         }
     }

@@ -336,11 +336,12 @@ impl Facts {
             address.host,
             clock(address.since_s)
         );
-        let remedy = format!(
-            "{} Repair the endpoint. Latchkey goes on asking, so you need not decide its \
-             keys.{others}",
-            address.failure
-        );
+        let advice = if address.is_lookup {
+            "Check the lookup's URL and credential with `latchkey lookup-test`."
+        } else {
+            "Repair the endpoint. Latchkey goes on asking, so you need not decide its keys."
+        };
+        let remedy = format!("{} {advice}{others}", address.failure);
         let finding = line(FindingKind::UnansweredQuestions, text, "/in-flight", &remedy);
         Some(Finding { times_s: vec![address.since_s], ..urgent(finding) })
     }

@@ -98,6 +98,7 @@ pub(crate) struct Facts {
 struct FailingAddress {
     host: String,
     rules: Vec<String>,
+    is_lookup: bool,
     since_s: u64,
     /// What went wrong the last time, in sentences.
     failure: String,
@@ -227,6 +228,7 @@ async fn failing_addresses(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Failin
         if let Some(calls) = calls {
             failing.push(FailingAddress {
                 host: host_of(url),
+                is_lookup: admin.settings.webhooks.lookups.iter().any(|it| it.address() == url),
                 rules,
                 since_s: calls.first_failure_us / 1_000_000,
                 failure: calls.failure,

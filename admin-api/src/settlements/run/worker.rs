@@ -318,7 +318,8 @@ async fn prepare(
     others: Option<OtherKeys>,
 ) -> ApiResult<operations::Change> {
     let force = step.force;
-    let grounds = step.evidence.map_or(Grounds::Selection, Grounds::File);
+    let grounds =
+        step.evidence.map_or(Grounds::Selection { has_service_stopped: false }, Grounds::File);
     let what = match (step.keep_days, step.paid.clone()) {
         (Some(days), _) => What::Keep { days },
         (None, Some(paid)) => What::Resolve {

@@ -144,7 +144,7 @@ async fn a_closed_key_says_that_the_service_confirmed_that_it_did_not_run() {
 async fn a_request_that_was_only_observed_is_not_said_to_have_had_no_response() {
     let world = World::start().await;
     // The record of an observed request has the execution 0, and no status.
-    for (name, execution, sentence) in [("a", 0, "observe mode"), ("b", 1, "did not respond")] {
+    for (name, execution, sentence) in [("a", 0, "observe mode"), ("b", 1, "no full response")] {
         let claim = claim(name, OnAmbiguous::Hold, execution);
         let reply = world.filter(name, FilterEvent::Claim(claim.clone())).await;
         let Reply::Claimed(claimed) = reply else { panic!("{reply:?}") };

@@ -140,7 +140,8 @@ async fn only_the_proposal_that_you_saw_ends_and_only_in_your_namespaces() {
 /// A release of the key as it is now, which has read all that it needs and is not committed yet.
 async fn prepared_release(world: &World, actor: &Actor) -> Change {
     let seen = serde_json::from_value(world.seen("a").await).unwrap();
-    let what = What::Release { force: false, grounds: Grounds::Selection };
+    let what =
+        What::Release { force: false, grounds: Grounds::Selection { has_service_stopped: false } };
     let deadline = Instant::now() + std::time::Duration::from_secs(600);
     let by = Requester { actor, reason: "checked" };
     prepare(&world.plane.0, by, Target { identity: identity("a"), seen }, &what, deadline)

@@ -2,6 +2,7 @@
 
 mod answers;
 mod decisions;
+mod lookups;
 mod outcomes;
 mod overdue;
 mod pace;

@@ -103,7 +103,7 @@ async fn a_response_has_room_for_a_body_in_base64_but_is_limited() {
     assert_eq!(response.body.len(), 2 << 20);
     receiver.respond(200, vec![b'a'; 5 << 20]);
     let error = caller.post(&receiver.url, "msg_1", b"{}".to_vec()).await.err();
-    assert_eq!(error, Some(CallError::TooLarge { host: host_of(&receiver.url) }));
+    assert_eq!(error, Some(CallError::TooLarge { host: host_of(&receiver.url), limit_mib: 4 }));
 }
 
 #[tokio::test]

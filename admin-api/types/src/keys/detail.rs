@@ -61,6 +61,10 @@ pub struct KeyDetail {
     /// How many different requests were rejected because they reused the key. They did not run.
     #[serde(default)]
     pub mismatches: u64,
+    /// The parts in which the last of those requests has differed from the key's own, such as `body`.
+    /// Empty if that is unknown.
+    #[serde(default)]
+    pub differences: Vec<String>,
     /// When the last rejected request came, in µs since the Unix epoch.
     #[serde(default)]
     pub last_rejected_at_us: Option<u64>,

@@ -46,7 +46,8 @@ impl<'a> RequestLine<'a> {
 }
 
 /// `path` with `{id}` for each id. An action after a colon stays, as in `/jobs/{id}:cancel`.
-pub(super) fn without_ids(path: &str) -> String {
+#[must_use]
+pub fn without_ids(path: &str) -> String {
     const SEPARATORS: [char; 2] = ['/', ':'];
 
     let mut endpoint = String::with_capacity(path.len());

@@ -172,6 +172,9 @@ pub struct BulkResolve {
     /// The response. Without one, retries get 409 `idempotency-replay-unavailable` with the status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response: Option<SuppliedResponse>,
+    /// Only `still_working` is allowed: you know that the service has stopped working on all of these keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
 }
 
 /// Releases several keys.
@@ -188,6 +191,9 @@ pub struct BulkRelease {
     /// Also if a request is running: the service may then process both.
     #[serde(default)]
     pub force: bool,
+    /// Only `still_working` is allowed: you know that the service has stopped working on all of these keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
 }
 
 /// A selected key.

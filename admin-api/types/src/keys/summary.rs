@@ -200,7 +200,7 @@ impl Cause {
     pub const fn label(self) -> &'static str {
         match self {
             Self::GatewayLost => "Gateway lost",
-            Self::NoResponse => "No response",
+            Self::NoResponse => "No full response",
             Self::ErrorStatus => "Error status",
             Self::NotSent => "Not sent",
         }
@@ -305,10 +305,12 @@ impl KeySummary {
                     .to_owned()
             }
             Cause::NoResponse if self.listening_until_us.is_some() => {
-                "The request was sent, and the service did not respond in time.".to_owned()
+                "The request was sent, and no full response came in time.".to_owned()
             }
             Cause::NoResponse => {
-                "The request was sent, but the service did not respond.".to_owned()
+                "The request was sent, but no full response came. The service may have stopped, or \
+                 its response broke off, or had more than 32 MiB."
+                    .to_owned()
             }
             Cause::ErrorStatus => {
                 format!("The service returned{status} after it got the request.")

@@ -275,7 +275,7 @@ impl PathMatch {
             // a very long path matches if its start does.
             Self::Regex(pattern) if path.len() > PATH_BYTES_MAX => pattern.has_start_of(path),
             // Envoy only accepts ASCII paths.
-            Self::Regex(pattern) => pattern.regex.is_match(&String::from_utf8_lossy(path)),
+            Self::Regex(pattern) => pattern.is_match(&String::from_utf8_lossy(path)),
         }
     }
 }
@@ -342,6 +342,10 @@ impl PathRegex {
     #[must_use]
     pub fn template(&self) -> Option<&str> {
         self.template.as_deref()
+    }
+
+    pub(crate) fn is_match(&self, path: &str) -> bool {
+        self.regex.is_match(path)
     }
 
     /// Whether the pattern has a group with this `name`.

@@ -124,7 +124,7 @@ pub(in crate::config) struct Rule {
     #[serde(default)]
     pub(in crate::config) label_repeats: bool,
     /// Where the caller's name is. Each client has its own keys. Use exactly one of `header`, `jwt_claim`,
-    /// `uri_san` and `fixed`. A name has up to 512 bytes of UTF-8, without control characters.
+    /// `uri_san`, `path` and `fixed`. A name has up to 512 bytes of UTF-8, without control characters.
     ///
     /// Required, unless the rule has `one_at_a_time` or a `source`. A source implies one client with the source's name, such as
     /// `{ "fixed": "stripe-events" }`.
@@ -396,7 +396,7 @@ pub(in crate::config) struct Key {
     pub(in crate::config) upstream: Option<UpstreamKey>,
 }
 
-/// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`.
+/// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_name())))]
@@ -422,6 +422,26 @@ pub(in crate::config) struct Client {
     /// verify certificates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) uri_san: bool,
+    /// The path at which your service says who calls, as the service itself spells it. The gateway calls it
+    /// with the request's credentials, and remembers the name for a minute.
+    ///
+    /// ```json
+    /// "client": { "path": "/me", "field": "id" }
+    /// ```
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::config) path: Option<String>,
+    /// With `path`: the field of the JSON answer that has the client's name, such as `record.id`. It must be
+    /// a text or a whole number above 0, and differ for any two callers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) field: Option<String>,
+    /// With `path`: `GET` or `POST`. The default is `GET`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::config) method: Option<String>,
+    /// With `path`: the host of the call, if your route rewrites it. The default is the request's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) host: Option<String>,
     /// Treats all callers as one client with this name. They share their keys, and only a request with the
     /// first one's credentials gets its response.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
@@ -439,7 +459,7 @@ pub(in crate::config) struct Client {
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) realm: Option<String>,
     /// What happens to a request without a client's name. The default is `reject`. This field does not work
-    /// with `fixed`.
+    /// with `fixed` or `path`.
     pub(in crate::config) missing: Option<MissingClient>,
 }
 

@@ -47,7 +47,7 @@ rules[0].leese_ms: unknown field. Use one of `name`, `paths`, `profile`, `source
 rules[0].on_ambiguous: "guess" is invalid. Use one of `reexecute`, `ask`, `hold`
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
-rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
 rules[0].match.methods: write methods in capitals, as in ["POST"]
 rules[0].key.length_max: 2000 is out of range; it must be from 1 to 1024
 rules[0].key.header: must be printable ASCII without spaces
@@ -181,15 +181,15 @@ fn invalid_client_settings_are_rejected() {
         ],
     );
     insta::assert_snapshot!(errors, @r#"
-rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
-rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
-rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
-rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
-rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
-rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
 rules[0].client.jwt_payload: only works with `jwt_claim`
 rules[0].client.jwt_payload: only works with `jwt_claim`
-rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
 rules[0].client.jwt_claim: is empty
 rules[0].client.jwt_payload: must be printable ASCII without spaces
 rules[0].client.missing: has no effect with `fixed`. Remove it
@@ -385,7 +385,7 @@ fn all_configuration_errors_are_reported_at_once_with_their_paths_and_valid_choi
         ],
     });
     insta::assert_snapshot!(read(&config).unwrap_err(), @r#"
-rules[0].client: "sub" is invalid. Use an object with fields such as `header`, `jwt_claim`, `jwt_payload`, `uri_san`, `fixed`, `realm`, `missing`
+rules[0].client: "sub" is invalid. Use an object with fields such as `header`, `jwt_claim`, `jwt_payload`, `uri_san`, `path`, `field`, `method`, `host`, `fixed`, `realm`, `missing`
 rules[0].on_ambiguous: "retry" is invalid. Use one of `reexecute`, `ask`, `hold`
 rules[0].paths: "/payments" is invalid. Use a list in `[` and `]`
 rules[1]: 7 is invalid. Use an object with fields such as `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `one_at_a_time`, `cooldown_s`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `charset`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
@@ -402,7 +402,7 @@ secrets[0].env: is missing. Name the environment variable that has the secret
 rules[0].ttl_s: 0 is out of range; it must be from 1 to 7776000
 rules[2].key.length_max: 0 is out of range; it must be from 1 to 1024
 rules[2].paths[1]: a path begins with `/`
-rules[2].client: is missing. Say who the client is, such as { "jwt_claim": "sub" }, and use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
+rules[2].client: is missing. Say who the client is, such as { "jwt_claim": "sub" }, and use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`
 rules[3].paths: is missing. List the paths to guard, such as ["/payments"]. If Envoy's routes choose this rule, give the rule a `name` instead
 "#);
 }

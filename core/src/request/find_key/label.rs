@@ -2,6 +2,7 @@
 
 use super::{Request, Spelling, escaped_byte};
 use crate::config::Part;
+use crate::fingerprint::MASK;
 
 /// The longest label (a searchable name such as an order number), in bytes.
 const LABEL_BYTES_MAX: usize = 128;
@@ -39,6 +40,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         }
         String::new()
     }
+}
+
+/// Whether a stored `label` may be cut or masked, and so not be what its request had.
+#[must_use]
+pub fn may_be_altered(label: &str) -> bool {
+    label.len() > LABEL_BYTES_MAX - char::MAX_LEN_UTF8 || label.contains(MASK)
 }
 
 /// `value` as one trimmed line of text, cut to the length limit of labels.

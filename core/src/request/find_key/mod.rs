@@ -12,6 +12,7 @@ mod spelling;
 mod values;
 mod when;
 
+pub use label::may_be_altered;
 pub use order::{Order, OrderError};
 pub(super) use spelling::ESCAPED;
 pub use spelling::Spelling;

@@ -36,7 +36,7 @@ pub(super) struct LastAttempt {
 /// The first attempt of a key that was never seen, or whose retention is over.
 pub(super) fn first(claim: &Claim, env: &Env) -> Step {
     let Some(candidate) = claim.candidates.first().cloned() else {
-        return Step::unchanged(None, Reply::NotClaimed(Verdict::Mismatch));
+        return Step::unchanged(None, Reply::NotClaimed(Verdict::Mismatch(Vec::new())));
     };
     if claim.only_looks {
         return Step::unchanged(None, Reply::NotClaimed(Verdict::Spent));

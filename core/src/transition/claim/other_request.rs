@@ -34,7 +34,9 @@ pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
         return Step::unchanged(Some(record), step.reply);
     }
 
-    if reply == Reply::NotClaimed(Verdict::Mismatch) && forgery::may_be_forgery_of(&record, claim) {
+    if matches!(reply, Reply::NotClaimed(Verdict::Mismatch(_)))
+        && forgery::may_be_forgery_of(&record, claim)
+    {
         return wait_behind_forgery(record, env);
     }
     Step::unchanged(Some(record), reply)
@@ -77,7 +79,7 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
     let comparable = claim.candidates.iter().find(|candidate| candidate.is_comparable(stored));
     let Some(comparable) = comparable else {
         if is_another_endpoint(&record.subject, &claim.subject) {
-            return Reply::NotClaimed(Verdict::Mismatch);
+            return Reply::NotClaimed(Verdict::Mismatch(claim.differences(stored)));
         }
         return Reply::NotClaimed(Verdict::RuleChanged);
     };
@@ -89,7 +91,7 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
         // The fingerprints may differ only in how the requests spell their host.
         return Reply::ClaimAgain(Detour::Host(record.subject.host.clone()));
     }
-    Reply::NotClaimed(Verdict::Mismatch)
+    Reply::NotClaimed(Verdict::Mismatch(claim.differences(stored)))
 }
 
 /// Whether the key is reused at another endpoint. Two rules can make different fingerprints

@@ -79,7 +79,7 @@ impl Answer {
             Verdict::RetryLater { .. } | Verdict::Spent => Kind::RetryLater,
             Verdict::Exhausted { .. } => Kind::AttemptsExhausted,
             Verdict::Held { .. } => Kind::OutcomeUnknown,
-            Verdict::Mismatch => Kind::KeyReused,
+            Verdict::Mismatch(_) => Kind::KeyReused,
             Verdict::MayHavePaid => Kind::MayHavePaid,
             Verdict::RuleChanged => Kind::RuleChanged,
             Verdict::OrderCompleted { .. } => Kind::OrderCompleted,

@@ -1,7 +1,7 @@
 //! A store with one record, and short helpers for its operations.
 
 use crate::budget::Budget;
-use crate::fingerprint::{Candidate, Fingerprint};
+use crate::fingerprint::{Candidate, Fingerprint, PartDigests};
 use crate::operation::{
     Claim, Claimed, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Seen,
     Ticket, Timing, Verdict,
@@ -51,7 +51,12 @@ pub(super) fn execution(number: u8) -> ExecutionId {
 pub(super) fn candidate(request: u8) -> Candidate {
     let fingerprint =
         Fingerprint { version: 1, secret: "2026-12".to_owned(), digest: [request; 32] };
-    Candidate { fingerprint, derived_key: "derived".to_owned(), recipe: 0 }
+    Candidate {
+        fingerprint,
+        derived_key: "derived".to_owned(),
+        recipe: 0,
+        parts: PartDigests::default(),
+    }
 }
 
 pub(super) fn terms(on_ambiguous: OnAmbiguous) -> Terms {

@@ -14,7 +14,7 @@ use crate::transition::apply_to_placeholder;
 use crate::transition::handover::hand_over;
 use crate::wire::{decode_operation, encode_operation};
 
-const MISMATCH: Reply = Reply::NotClaimed(Verdict::Mismatch);
+const MISMATCH: Reply = Reply::NotClaimed(Verdict::Mismatch(Vec::new()));
 
 /// The claim of `request` by execution `number`.
 fn of(number: u8, request: u8) -> Claim {

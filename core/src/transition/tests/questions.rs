@@ -138,7 +138,7 @@ fn the_services_report_of_no_effect_does_not_free_the_key_for_a_different_reques
     let first = ticket(1, &granted(store.claim(request(1))));
     store.fail(&first, FailKind::Ambiguous);
     store.close();
-    assert_eq!(store.claim(request(2)), Reply::NotClaimed(Verdict::Mismatch));
+    assert_eq!(store.claim(request(2)), Reply::NotClaimed(Verdict::Mismatch(Vec::new())));
 }
 
 #[test]

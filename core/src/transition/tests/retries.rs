@@ -19,9 +19,9 @@ fn data_loss_suspends_a_retry_only_if_its_rule_is_configured_to_stop_after_data_
 #[test]
 fn a_fingerprint_with_another_secret_counts_as_key_reuse_only_for_another_method_or_path() {
     for (request, rule, verdict) in [
-        ("POST /refunds", "payments", Verdict::Mismatch),
+        ("POST /refunds", "payments", Verdict::Mismatch(Vec::new())),
         ("POST /payments", "renamed", Verdict::RuleChanged),
-        ("", "refunds", Verdict::Mismatch),
+        ("", "refunds", Verdict::Mismatch(Vec::new())),
         ("", "payments", Verdict::RuleChanged),
     ] {
         let subject = Subject { request: request.to_owned(), rule: rule.to_owned(), ..subject() };

@@ -10,7 +10,7 @@ use crate::transition::swap;
 use crate::transition::verdict;
 
 fn mismatch() -> Reply {
-    Reply::NotClaimed(Verdict::Mismatch)
+    Reply::NotClaimed(Verdict::Mismatch(Vec::new()))
 }
 
 /// Another request under the same key, with stricter settings.
@@ -333,7 +333,7 @@ fn after_a_key_is_deleted_and_reused_the_old_request_cannot_set_or_read_its_resp
     store.forget();
     let other = other_request(3);
     let third = ticket(3, &granted(store.claim(other)));
-    let fenced = Reply::Fenced(Verdict::Mismatch);
+    let fenced = Reply::Fenced(Verdict::Mismatch(Vec::new()));
     assert_eq!(store.complete(&first), fenced);
     assert_eq!(store.renew(&first), fenced);
     assert_eq!(store.fail(&first, FailKind::Ambiguous), fenced);
@@ -346,7 +346,7 @@ fn after_a_key_is_deleted_and_reused_the_old_request_cannot_set_or_read_its_resp
 #[test]
 fn a_failure_report_without_a_fingerprint_never_gets_the_stored_response() {
     let (mut store, _) = completed();
-    let fenced = Reply::Fenced(Verdict::Mismatch);
+    let fenced = Reply::Fenced(Verdict::Mismatch(Vec::new()));
     assert_eq!(store.filter(FilterEvent::Fail(unheard(2))), fenced);
 }
 

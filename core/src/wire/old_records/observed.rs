@@ -6,7 +6,7 @@
 
 use crate::bounds::{ATTEMPTS_MAX, LEASE_MIN_MS, TTL_MAX_S};
 use crate::budget::Budget;
-use crate::fingerprint::{Candidate, Fingerprint};
+use crate::fingerprint::{Candidate, Fingerprint, PartDigests};
 use crate::hex;
 use crate::operation::{Claim, Fail, FailKind};
 use crate::record::attempts::Fate;
@@ -54,7 +54,12 @@ impl ObservedRun {
 
         let claim = Claim {
             execution: ExecutionId::OBSERVED,
-            candidates: vec![Candidate { fingerprint, derived_key, recipe: 0 }],
+            candidates: vec![Candidate {
+                fingerprint,
+                derived_key,
+                recipe: 0,
+                parts: PartDigests::default(),
+            }],
             terms,
             subject,
             previous: Vec::new(),

@@ -1,4 +1,5 @@
 use super::*;
+use crate::fingerprint::PartDigests;
 
 const KEY: &str = "order-7";
 const IDENTITY: Identity = Identity([1; 32]);
@@ -33,6 +34,7 @@ fn the_clients_key_and_the_same_request_decrypt_an_outcome() {
         fingerprint: fingerprint(secret),
         derived_key: String::new(),
         recipe: 0,
+        parts: PartDigests::default(),
     });
     assert_eq!(sealed.open(&secrets(), &IDENTITY, KEY, &candidates), Some(outcome()));
 }

@@ -5,7 +5,7 @@ use super::message::Operation;
 use super::time::{PackedFence, RETENTION, TICK_US};
 use super::{Config, FOLLOWER};
 use crate::budget::Budget;
-use crate::fingerprint::{Candidate, Fingerprint};
+use crate::fingerprint::{Candidate, Fingerprint, PartDigests};
 use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Ticket, Timing};
 use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Sealed, Subject, Terms};
 use crate::time::StoreTime;
@@ -19,7 +19,7 @@ pub(super) fn execution_id(execution: u8) -> ExecutionId {
 
 pub(super) fn candidate(request: u8) -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: String::new(), digest: [request; 32] };
-    Candidate { fingerprint, derived_key: String::new(), recipe: 0 }
+    Candidate { fingerprint, derived_key: String::new(), recipe: 0, parts: PartDigests::default() }
 }
 
 pub(super) fn subject() -> Subject {

@@ -2,7 +2,8 @@
 //! pass, and reports what it would have done if it were enforced.
 
 use latchkey_api::observations::{
-    ObservationList, ObservedClient, ObservedRequest, OrderPaidTwice, UnclearRequest,
+    EndpointOverLimit, ObservationList, ObservedClient, ObservedRequest, OrderPaidTwice,
+    UnclearRequest,
 };
 use latchkey_api::statistics::Whole;
 use leptos::prelude::*;
@@ -48,6 +49,7 @@ pub(crate) fn ObservationsCard(app: App, data: page::Data<Data>) -> impl IntoVie
                     <h2>"Observe mode"</h2>
                     {live(move || observations.with(summary))}
                     <OrdersPaidTwice app observations />
+                    {live(move || observations.with(|list| limit_table(&list.over_limits)))}
                     {live(move || observations.with(|list| client_table(&list.clients)))}
                     <div>
                         <CopyButton
@@ -87,6 +89,32 @@ fn summary(list: &ObservationList) -> AnyView {
         </div>
     }
     .into_any()
+}
+
+/// The endpoints that enforcing would break. Nothing if there are none.
+fn limit_table(endpoints: &[EndpointOverLimit]) -> Option<AnyView> {
+    if endpoints.is_empty() {
+        return None;
+    }
+
+    let row = |found: &EndpointOverLimit| {
+        view! {
+            <tr>
+                <th scope="row" class="wraps">{found.endpoint.clone()}</th>
+                <td class="reason">{found.effects.join(" ")}</td>
+                <td class="number">{count(found.count)}</td>
+                <td class="reason"><code>{found.request_id.clone()}</code></td>
+                <td class="reason"><code>{found.rule_that_fits.clone()}</code></td>
+            </tr>
+        }
+        .into_any()
+    };
+    let rows = endpoints.iter().map(row).collect_view();
+    let heads = ["Over a limit", "If enforced", "Count", "Request ID", "Rule to add first"];
+    let table = view! {
+        <Table id="observed-limits" label="Endpoints over a limit" heads numbers=2..3>{rows}</Table>
+    };
+    Some(table.into_any())
 }
 
 fn client_table(clients: &[ObservedClient]) -> Option<AnyView> {

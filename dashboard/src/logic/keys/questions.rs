@@ -10,7 +10,8 @@ use crate::logic::words::Tone;
 pub fn tone(question: &AnsweredQuestion) -> Tone {
     let Some(answer) = question.answer.known() else { return Tone::Calm };
     match answer {
-        Answer::NoAnswer => Tone::Warn,
+        Answer::NoAnswer | Answer::Unclear => Tone::Warn,
+        Answer::NotFound => Tone::Calm,
         Answer::StillWorking => Tone::Busy,
         Answer::Done | Answer::NotDone if question.is_trial => Tone::Calm,
         Answer::Done | Answer::NotDone => Tone::Good,
@@ -45,6 +46,7 @@ mod tests {
             detail: String::new(),
             result: String::new(),
             is_trial: false,
+            is_lookup: false,
         };
         assert_eq!((done.title().as_str(), tone(&done)), ("Done, status 201", Tone::Good));
         let trial = AnsweredQuestion { is_trial: true, count: 3, ..done };

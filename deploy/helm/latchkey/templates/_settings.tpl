@@ -34,6 +34,7 @@ admin_oidc_client_id: { pattern: '(?s).+', write: the client id }
 admin_oidc_groups: { pattern: '{{ $group }}(,{{ $group }})*', write: 'GROUP=viewer or GROUP=operator, separated by commas' }
 ask: &rules { pattern: '\s*([^\s=:]+(:[^\s=/][^\s=]*)?=https?://\S+(\s+|$))*', write: RULE=URL for each rule }
 ask_trial: *rules
+lookup: { pattern: '\s*([^\s=]+=[^\s:]+(\s+|$))*', write: RULE=FILE for each rule }
 notify_url: { pattern: '\s*(https?://\S+\s*)?', write: an HTTP or HTTPS URL }
 dashboard_url: { pattern: '(https?://[^\s?#@|]+)?', write: an HTTP or HTTPS URL with only a host and a path }
 secret_file: &file { pattern: '.+', write: a path }
@@ -153,11 +154,11 @@ config: *file
 {{- /* A settings file or extraEnvFrom can have `only`, and whatever else is missing here. */}}
 {{- $seesAll := not (or $settings.config $values.extraEnvFrom) }}
 {{- if or (eq $only "admin") (and $seesAll (not $only)) }}
-  {{- if and (eq $adminListen "off") (or $asks (trim (get $settings "notify_url")) $variables.LATCHKEY_NOTIFY_URL) }}
+  {{- if and (eq $adminListen "off") (or $asks (trim (get $settings "lookup")) (trim (get $settings "notify_url")) $variables.LATCHKEY_NOTIFY_URL) }}
     {{- fail "Questions and notifications need the admin API. Remove settings.admin_listen. If another release runs the admin API, set settings.only to state." }}
   {{- end }}
-  {{- if and $asks (eq (get $settings "admin_read_only") "true") }}
-    {{- fail "A read-only server cannot store the answers to its questions. Remove settings.admin_read_only, or settings.ask and settings.ask_trial." }}
+  {{- if and (or $asks (trim (get $settings "lookup"))) (eq (get $settings "admin_read_only") "true") }}
+    {{- fail "A read-only server cannot store the answers to its questions. Remove settings.admin_read_only, or settings.ask, settings.ask_trial and settings.lookup." }}
   {{- end }}
 {{- end }}
 

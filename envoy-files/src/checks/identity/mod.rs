@@ -6,6 +6,7 @@
 //! HTTP filters that run before it.
 
 mod incoming;
+mod logins;
 mod namesakes;
 mod opaque;
 mod proxy;
@@ -73,6 +74,7 @@ pub(super) enum Proof {
 /// The checks that matter even if a rule only observes requests.
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     check_public_keys(case, found);
+    logins::check(case, found);
 
     // If no filter stores the token's payload, a rule finds no client, and cannot even observe.
     for (index, rule) in case.config.rules.iter().enumerate() {
@@ -99,7 +101,7 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
                 }
                 ClientName::Header(name) => check_header(case, rule, name, found),
                 ClientName::UriSan => certificate::check(case, found),
-                ClientName::JwtClaim { .. } | ClientName::Fixed(_) => {}
+                ClientName::JwtClaim { .. } | ClientName::Login(_) | ClientName::Fixed(_) => {}
             }
         }
     }

@@ -226,6 +226,7 @@ fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Sour
     let issuers = || of_providers(&naming_providers(case, rule, routes));
     match &rule.client.name {
         ClientName::Fixed(_) => None,
+        ClientName::Login(_) => Some(of_services(routes)),
         ClientName::UriSan => of_certificates(chain),
         ClientName::Header(name) if name == CERTIFICATE_HEADER => of_certificates(chain),
         ClientName::JwtClaim { .. } => issuers(),
@@ -238,6 +239,14 @@ fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Sour
             .or_else(|| of_proxy(case, name))
             .or_else(|| of_unknown_filter(case, rule, routes, name)),
     }
+}
+
+/// The services that a rule asks who calls.
+fn of_services(routes: &[Route<'_>]) -> Source {
+    let clusters: BTreeSet<_> =
+        routes.iter().flat_map(Route::clusters).map(str::to_owned).collect();
+    let label = format!("the service `{}`", Vec::from_iter(clusters.clone()).join("`, `"));
+    Source { label, identifiers: clusters, names: None, is_unknown: true }
 }
 
 /// The last filter that may write the client's name into `header`, such as a script. Two such
@@ -285,7 +294,7 @@ pub(super) fn naming_providers<'a>(
             provider.text("payload_in_metadata") == Some(payload)
         }
         ClientName::Header(name) => name != "authorization" && jwt_proves(provider, name),
-        ClientName::Fixed(_) | ClientName::UriSan => false,
+        ClientName::Fixed(_) | ClientName::UriSan | ClientName::Login(_) => false,
     };
     providers(case, rule, routes).into_iter().filter(|(_, provider)| gives_name(provider)).collect()
 }

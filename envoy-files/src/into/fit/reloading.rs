@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::read::{CARRIERS_BEFORE, Gateway, Guard, is_generated};
-use crate::rules::is_direct;
+use crate::rules::calls_service;
 use crate::source::Source;
 use crate::yaml::FILES;
 
@@ -21,7 +21,9 @@ pub(super) fn can_reload(old: &Source, new: &Source) -> bool {
         guards.iter().all(|guard| guard.manager.listener.path().starts_with(FILES));
     // A direct call needs a filter in its service's cluster, which may be in the bootstrap.
     let mut rules = guards.iter().filter_map(Guard::config).flat_map(|config| config.rules);
-    are_discovered && !rules.any(|rule| is_direct(&rule)) && fixed_parts(&old) == fixed_parts(&new)
+    are_discovered
+        && !rules.any(|rule| calls_service(&rule))
+        && fixed_parts(&old) == fixed_parts(&new)
 }
 
 /// The parts that must stay as they are while Envoy runs.

@@ -17,7 +17,7 @@ use super::scope::{Scope, check_reached, guarded_routes, is_ours};
 use crate::input::{Document, InputError};
 use crate::node::Node;
 use crate::read::{Filter, Gateway, Inner, Route, http_options};
-use crate::rules::is_direct;
+use crate::rules::calls_service;
 use crate::write::platform::{Platform, RouteName, Target};
 use crate::write::site::{Backends, Enabled, Policies, Routes, Site, earlier_filters};
 use crate::write::surroundings::{Surroundings, first_execute_cluster};
@@ -251,7 +251,7 @@ pub(super) fn finish(
     notes: &mut Vec<String>,
 ) -> Result<Option<MissingPart>, InputError> {
     let config = rules.config()?;
-    let direct = config.rules.iter().filter(|rule| is_direct(rule));
+    let direct = config.rules.iter().filter(|rule| calls_service(rule));
     site.policies.direct_clusters = direct_clusters(scope, direct, &site.running);
 
     let policies: BTreeSet<_> =

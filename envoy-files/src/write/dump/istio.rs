@@ -21,7 +21,7 @@ use crate::read::{
     Gateway, HTTP_2, Inner, Manager, NOT_INTERNAL, RULE, SIDECAR_LISTENER, TOKEN, http_options,
     protocol,
 };
-use crate::rules::is_direct;
+use crate::rules::calls_service;
 use crate::write::platform::{Platform, Stage, Target};
 use crate::write::site::{Inbound, Site};
 use crate::write::surroundings::first_execute_cluster;
@@ -158,7 +158,7 @@ pub(super) fn finish(
     site.mesh.routes_name_rules = routes.any(|route| route.node.at(RULE).is_some());
 
     let cluster = service_cluster(gateway, site);
-    let calls_directly = config.rules.iter().any(is_direct);
+    let calls_directly = config.rules.iter().any(calls_service);
     if let Some(cluster) = cluster {
         if calls_directly || (site.running.calls_directly && is_patched(cluster)) {
             site.mesh.inbound = Some(inbound_settings(question, cluster)?);

@@ -46,7 +46,7 @@ const NEEDS_FORCE: &str = "A request is running. Nothing will be changed. Wait, 
 /// The doubts that you override.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Overrides {
-    /// Override this kind of safety warning (doubt) for one key; the audit log records the override
+    /// Override this kind of safety warning (doubt) for one key, or still-working for a previewed selection; the audit log records the override
     #[arg(long, value_name = "DOUBT", value_delimiter = ',', value_parser = named::<DoubtKind>())]
     pub despite: Vec<DoubtKind>,
 }
@@ -119,11 +119,17 @@ impl Wanted {
         if names.is_empty() {
             return Ok(None);
         }
+        let how = if names == [DoubtKind::StillWorking.name()] { "" } else { "name one key and " };
         Ok(Some(format!(
-            "A doubt speaks against this. Nothing was changed. If you are sure, name one key and \
-             add --despite {}.",
+            "A doubt speaks against this. Nothing was changed. If you are sure, {how}add \
+             --despite {}.",
             names.join(",")
         )))
+    }
+
+    /// Whether each overridden doubt can be overridden for several keys at once.
+    fn fits_selection(&self) -> bool {
+        self.despite.iter().all(|kind| *kind == DoubtKind::StillWorking)
     }
 
     /// Asks the server to change `keys`.
@@ -137,12 +143,14 @@ impl Wanted {
         let response = self.response.clone();
         let despite = self.despite.clone();
 
-        // The API deletes keys and overrides doubts only one key at a time.
-        if self.action != KeyAction::Delete && despite.is_empty() {
+        // One key takes any doubt, at an address of its own.
+        if self.action != KeyAction::Delete && (despite.is_empty() || keys.len() > 1) {
             return match self.status {
-                Some(status) => client
-                    .post("/keys/resolve", &BulkResolve { keys, reason, force, status, response }),
-                None => client.post("/keys/release", &BulkRelease { keys, reason, force }),
+                Some(status) => client.post(
+                    "/keys/resolve",
+                    &BulkResolve { keys, reason, force, status, response, despite },
+                ),
+                None => client.post("/keys/release", &BulkRelease { keys, reason, force, despite }),
             };
         }
 
@@ -188,9 +196,15 @@ pub(super) fn change_keys(
     }
     // A filter that matches one key today is still a selection.
     let is_selection = keys.len() > 1 || which.keys.is_empty();
-    if is_selection && !wanted.despite.is_empty() {
-        let why = "--despite is for one key that you name. Nothing was changed. Read each key's \
-                   doubts with `latchkey keys show`, and change it on its own.";
+    if is_selection && !wanted.fits_selection() {
+        let why = "Only --despite still-working takes a selection. Nothing was changed. Read each \
+                   key's doubts with `latchkey keys show`, and name one key at a time.";
+        return Err(Failure::Usage(why.to_owned()));
+    }
+    // Without --yes, a person sees the keys before they confirm.
+    if is_selection && !wanted.despite.is_empty() && change.yes && wanted.previewed.is_none() {
+        let why = "--despite needs a selection that you have seen. Nothing was changed. Leave out \
+                   --yes. A release also takes --previewed, which its --dry-run prints.";
         return Err(Failure::Usage(why.to_owned()));
     }
 
@@ -296,7 +310,12 @@ fn check_role(client: &Client) -> Result<(), Failure> {
     if client.get::<Me>("/me", &())?.body.role == Role::Viewer {
         // The server's own 403 says which role is needed. A release without keys gets that error,
         // and can change nothing.
-        let nothing = BulkRelease { keys: Vec::new(), reason: String::new(), force: false };
+        let nothing = BulkRelease {
+            keys: Vec::new(),
+            reason: String::new(),
+            force: false,
+            despite: Vec::new(),
+        };
         client.post::<BulkOperated>("/keys/release", &nothing)?;
     }
     Ok(())

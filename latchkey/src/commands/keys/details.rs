@@ -213,7 +213,11 @@ fn rejected_others(detail: &KeyDetail) -> String {
     if detail.mismatches == 0 {
         return String::new();
     }
-    format!("{}, which did not run", detail.mismatches)
+    let rejected = format!("{}, which did not run", detail.mismatches);
+    if detail.differences.is_empty() {
+        return rejected;
+    }
+    format!("{rejected}. What differed in the last one: {}", detail.differences.join(", "))
 }
 
 fn past_time(at_us: u64, now_us: u64) -> String {

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use latchkey_api::keys::KeySummary;
+use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_core::hex;
@@ -43,6 +44,9 @@ pub(super) fn dry_run(
     let is_by_filters = which.keys.is_empty();
     if is_by_filters && !keys.is_empty() {
         print_commands(&which.filters.query(), &keys, change, wanted);
+    } else if keys.len() > 1 {
+        let digest = digest(keys.iter());
+        print_aside(&format!("To release them, replace --dry-run with --previewed {digest}\n"));
     }
     Ok(())
 }
@@ -56,6 +60,8 @@ fn print_commands(
     wanted: &Wanted,
 ) {
     let force = if wanted.force { " --force" } else { "" };
+    let has_stopped = wanted.despite.contains(&DoubtKind::StillWorking);
+    let despite = if has_stopped { " --despite still-working" } else { "" };
     print_aside("To release them:\n");
 
     for earlier_unknown in [false, true] {
@@ -70,7 +76,7 @@ fn print_commands(
             ..query.clone()
         };
         let command = groups::release_command(&of_period, &change.server);
-        print_aside(&format!("  {command}{force} --previewed {}\n", digest(keys)));
+        print_aside(&format!("  {command}{force}{despite} --previewed {}\n", digest(keys)));
     }
 }
 

@@ -16,6 +16,7 @@ mod groups;
 mod keep;
 mod key_table;
 mod list;
+pub(crate) mod lookup_test;
 mod next_step;
 mod release;
 mod reopen;
@@ -65,7 +66,7 @@ pub enum KeysCommand {
 
     /// Ask the service again for the outcome of keys, now
     ///
-    /// For rules with `on_ambiguous: ask`, for example after you have repaired the service's endpoint. Name
+    /// For rules with `on_ambiguous: ask` or a lookup, for example after you have repaired the service's endpoint. Name
     /// keys, or select them with --rule, --cause and other filters. `keys show` has the answers.
     #[command(after_long_help = SERVER_HELP)]
     Ask(Box<ask::AskArguments>),

@@ -1,13 +1,14 @@
 //! `latchkey observations`: shows what rules in observe mode, a dry run, would have done to the
 //! last day's requests.
 
-use latchkey_api::observations::{ObservationList, ObservedAs};
+use latchkey_api::observations::{EndpointOverLimit, ObservationList, ObservedAs};
 
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::Table;
 use crate::output::print;
+use crate::text;
 
 pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
     Client::new(server)?.show("/observations", &(), print_observations)
@@ -59,7 +60,28 @@ fn print_observations(mut list: ObservationList) {
             row.request_id,
         ]);
     }
-    table.print("Enforcing would have stopped none of them.\n");
+    let is_clear = list.over_limits.is_empty();
+    table.print(if is_clear { "Enforcing would have stopped none of them.\n" } else { "" });
+    list.over_limits.iter().for_each(print_over_limit);
+}
+
+fn print_over_limit(found: &EndpointOverLimit) {
+    let EndpointOverLimit { rule, endpoint, request_id, effects, rule_that_fits, count, .. } =
+        found;
+    let mut lines = vec![format!(
+        "Over a limit of the rule {rule}: {endpoint}. Requests: {count}, the last with the ID \
+         {request_id}."
+    )];
+    lines.extend(effects.iter().map(|effect| format!("  {effect}")));
+    if !rule_that_fits.is_empty() {
+        lines.push(format!("  Before you enforce, add this rule above the rule {rule}:"));
+        lines.push(format!("  {rule_that_fits}"));
+    }
+
+    print("\n");
+    for line in lines {
+        print(&format!("{}\n", text::shown(&line)));
+    }
 }
 
 const fn label(finding: ObservedAs) -> &'static str {

@@ -68,13 +68,17 @@ pub struct SettleArguments {
     #[arg(long, value_name = "NAME")]
     pub rule: Option<String>,
 
-    /// The column with the result. With '', every line has the value 'all' [default: a guess]
+    /// The column with the result [default: a guess]
     #[arg(long, value_name = "NAME")]
     pub column: Option<String>,
 
     /// Resolve the keys of lines with this value; can be repeated
     #[arg(long, value_name = "VALUE")]
     pub paid: Vec<String>,
+
+    /// The file lists only finished work: resolve the key of every line
+    #[arg(long, conflicts_with_all = ["column", "paid", "unpaid", "ignore"])]
+    pub all_paid: bool,
 
     /// Release the keys of lines with this value; can be repeated
     #[arg(long, value_name = "VALUE")]

@@ -15,7 +15,7 @@ use latchkey_api::Open;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
 use latchkey_api::settlements::{
-    FILE_BYTES_MAX, LineSelection, MatchBy, PreviewSettlement, RowAction, SettleChoices,
+    ALL_LINES, FILE_BYTES_MAX, LineSelection, MatchBy, PreviewSettlement, RowAction, SettleChoices,
     Settlement, SettlementList, SettlementPreview, SettlementState, StartSettlement,
 };
 
@@ -84,6 +84,13 @@ fn start(
     let with_csv = *dry_run && output.is_some();
     let asked = PreviewSettlement { file, choices: choices(arguments)?, with_csv };
     let mut preview: SettlementPreview = client.post("/settlements/preview", &asked)?;
+    let column = preview.choices.column.as_deref().unwrap_or_default();
+    if arguments.all_paid && !column.is_empty() {
+        return Err(Failure::Usage(text::shown(&format!(
+            "The column '{column}' has results, so some lines may not be paid. Nothing was changed. \
+             Replace --all-paid with --paid and the value of finished work."
+        ))));
+    }
     preview.notes.extend(preview::age_warning(path, &asked.choices));
     if *dry_run {
         report_dry_run(preview, arguments)?;
@@ -153,6 +160,9 @@ fn why_nothing_changes(preview: &SettlementPreview, choices: &SettleChoices) -> 
     let SettleChoices { template, paid, unpaid, .. } = choices;
     if preview.actions.iter().any(|count| count.action == RowAction::PaidTwice) {
         "Nothing to change. An order was paid more than once: see the table above."
+    } else if paid.is_empty() && unpaid.is_empty() && preview.choices.column.as_deref() == Some("")
+    {
+        "Nothing to change. If the file lists only finished work, add --all-paid."
     } else if template.is_empty() || (paid.is_empty() && unpaid.is_empty()) {
         "Nothing to change. Name the keys with --label or --key, and say what the values mean \
          with --paid and --unpaid."
@@ -181,13 +191,16 @@ fn choices(arguments: &SettleArguments) -> Result<SettleChoices, Failure> {
         (None, None, None) => (MatchBy::default(), String::new()),
     };
 
+    // Without a column for the result, all lines have the same value.
+    let paid = if arguments.all_paid { vec![ALL_LINES.to_owned()] } else { arguments.paid.clone() };
+
     Ok(SettleChoices {
         by,
         template,
         client: arguments.client.clone().unwrap_or_default(),
         rule: arguments.rule.clone().unwrap_or_default(),
         column: arguments.column.clone(),
-        paid: arguments.paid.clone(),
+        paid,
         unpaid: arguments.unpaid.clone(),
         status: arguments.status,
         response: response(arguments)?,

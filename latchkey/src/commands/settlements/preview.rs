@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use latchkey_api::settlements::{
-    EXPORTED_NOW, MatchBy, MissingChoice, RowAction, SettleChoices, SettlementPreview,
+    ALL_LINES, EXPORTED_NOW, MatchBy, MissingChoice, RowAction, SettleChoices, SettlementPreview,
 };
 
 use crate::commands::shared::table::Table;
@@ -13,6 +13,9 @@ use crate::text;
 
 /// A file that is older than this was hardly exported "now".
 const FRESH_FILE_AGE: Duration = Duration::from_secs(600);
+
+const NO_RESULTS: &str = "No column has the lines' results. Name one with --column. If \
+    the file lists only finished work, add --all-paid.";
 
 /// How to name the keys as `choices` do.
 pub(super) fn flag(choices: &SettleChoices) -> String {
@@ -67,10 +70,16 @@ fn reading(preview: &SettlementPreview) -> Vec<String> {
         "" => String::new(),
         label => format!(" --encoding {label}"),
     };
-    let mut lines = vec![
-        format!("Read with: {} --column '{column}'{encoding}", flag(choices)),
-        format!("Values: {}", counted(&preview.values)),
-    ];
+    let name = flag(choices);
+    let has_meanings = !choices.paid.is_empty() || !choices.unpaid.is_empty();
+    let mut lines = if column.is_empty() && choices.paid == [ALL_LINES] {
+        vec![format!("Read with: {name} --all-paid{encoding}")]
+    } else if column.is_empty() && !has_meanings {
+        vec![format!("Read with: {name}{encoding}"), NO_RESULTS.to_owned()]
+    } else {
+        let values = format!("Values: {}", counted(&preview.values));
+        vec![format!("Read with: {name} --column '{column}'{encoding}"), values]
+    };
     if let Some(types) = &preview.type_column {
         lines.push(format!("Types in '{}': {}", types.name, counted(&types.values)));
     }

@@ -1,11 +1,11 @@
-//! Replaces a user's file in one step, and keeps a copy.
+//! Replaces a user's file in one step, and keeps a copy of its last version.
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-/// How many names are tried for a copy.
+/// How many names are tried for a temporary file.
 const COPIES_MAX: u32 = 10_000;
 
 const READABLE_BY_ALL: u32 = 0o004;
@@ -15,9 +15,9 @@ const READABLE_BY_ALL: u32 = 0o004;
 pub(crate) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
     let file = if file.is_symlink() { fs::canonicalize(file)? } else { file.to_owned() };
     let metadata = fs::metadata(&file)?;
-    let copy = create_next_to(&file, "bak", old, &metadata)?;
+    let copy = create_next_to(&file, "old", old, &metadata)?;
     write_and_rename(&file, old, new, &metadata).inspect_err(|_| discard(&copy))?;
-    Ok(copy)
+    Ok(keep_as_backup(copy, &file))
 }
 
 /// Like [`replace`], but writes in place, for a file that Envoy watches.
@@ -25,13 +25,19 @@ pub(crate) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> 
 /// Envoy loads a file at once if it is renamed into place, and would then have the filter without
 /// its cluster and its secret. It ignores a write in place until it restarts.
 pub(crate) fn overwrite(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
-    let copy = create_next_to(file, "bak", old, &fs::metadata(file)?)?;
+    let copy = create_next_to(file, "old", old, &fs::metadata(file)?)?;
     ensure_unchanged(file, old).inspect_err(|_| discard(&copy))?;
     if let Err(error) = write_in_place(file, new) {
         let _best_effort = write_in_place(file, old);
         return Err(error);
     }
-    Ok(copy)
+    Ok(keep_as_backup(copy, file))
+}
+
+/// Puts `copy` in the place of the earlier backup of `file`, and returns where the copy is now.
+fn keep_as_backup(copy: PathBuf, file: &Path) -> PathBuf {
+    let backup = file.with_added_extension("bak");
+    if fs::rename(&copy, &backup).is_ok() { backup } else { copy }
 }
 
 fn write_in_place(file: &Path, text: &str) -> io::Result<()> {

@@ -114,7 +114,7 @@ pub(super) const UNKNOWN_RESULTS: Family = counter(
 pub(super) const QUESTIONS: Family = counter(
     "latchkey_questions_total",
     "Questions that this server has sent to services, by rule and answer: `done`, `not_done`, \
-     `still_working` or `no_answer`.",
+     `still_working`, `not_found`, `unclear` or `no_answer`.",
 );
 pub(super) const ASK_ADDRESS_FAILING: Family = gauge(
     "latchkey_ask_address_failing",

@@ -18,7 +18,7 @@ fn each_kind_of_refused_claim_has_its_status_and_metric_and_sends_nothing_upstre
         (Verdict::RetryLater { after_us: 1 }, 503, Metric::RetryLater),
         (Verdict::Exhausted { last_status: None }, 409, Metric::Exhausted),
         (Verdict::Held { last_status: None }, 409, Metric::Held),
-        (Verdict::Mismatch, 422, Metric::Mismatches),
+        (Verdict::Mismatch(Vec::new()), 422, Metric::Mismatches),
     ];
     for (verdict, status, metric) in verdicts {
         let mut it = Fixture::greeted();
@@ -107,7 +107,7 @@ fn if_the_reply_granting_a_claim_was_lost_the_withdrawal_repeats_until_acknowled
 
 #[test]
 fn withdrawing_a_claim_is_retried_only_if_it_failed_or_missed_its_deadline() {
-    let heard = [reported(), gone(), fenced(Verdict::Spent), fenced(Verdict::Mismatch)];
+    let heard = [reported(), gone(), fenced(Verdict::Spent), fenced(Verdict::Mismatch(Vec::new()))];
     for answer in heard {
         let mut it = Fixture::greeted();
         it.submit("k1");
@@ -134,7 +134,7 @@ fn a_claim_refused_after_the_clients_timeout_needs_no_withdrawal_and_is_not_coun
     let claim = it.call();
     it.pass(3 * TIMEOUT);
     assert_eq!(it.response(stream).outcome, "state_unavailable");
-    it.reply(&claim, vec![refused(Verdict::Mismatch)]);
+    it.reply(&claim, vec![refused(Verdict::Mismatch(Vec::new()))]);
     assert_eq!(it.counted(Metric::Mismatches), 0, "no client got that");
     it.assert_idle();
 }

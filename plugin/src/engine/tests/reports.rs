@@ -75,7 +75,7 @@ fn a_claim_does_not_wait_while_another_keys_outcome_is_stored_in_the_background(
     let claim = it.call();
     assert_eq!(claim.keys(), ["k2"]);
     it.reply(&completion, vec![reported()]);
-    it.reply(&claim, vec![refused(Verdict::Mismatch)]);
+    it.reply(&claim, vec![refused(Verdict::Mismatch(Vec::new()))]);
     it.assert_idle();
 }
 
@@ -96,11 +96,11 @@ fn a_request_that_lost_its_claim_is_not_answered_before_the_server_replies() {
     let running = it.running("k1");
     it.pass(LEASE / 3);
     let renewal = it.call();
-    it.reply(&renewal, vec![fenced(Verdict::Mismatch)]);
+    it.reply(&renewal, vec![fenced(Verdict::Mismatch(Vec::new()))]);
     it.upstream(running.execution, answered(201, b"paid"));
     assert!(it.waits(running.stream));
     let completion = it.call();
-    it.reply(&completion, vec![fenced(Verdict::Mismatch)]);
+    it.reply(&completion, vec![fenced(Verdict::Mismatch(Vec::new()))]);
     assert_eq!(it.response(running.stream).status, 422, "the record counts");
     it.assert_idle();
 }
@@ -180,7 +180,7 @@ fn a_request_that_lost_its_claim_is_answered_from_the_keys_record() {
         (completed(Outcome::Response(response)), 200, Metric::Replays),
         (Verdict::Held { last_status: None }, 409, Metric::Held),
         (Verdict::InProgress { age_us: 1, lease_left_us: 1 }, 409, Metric::Conflicts),
-        (Verdict::Mismatch, 422, Metric::Mismatches),
+        (Verdict::Mismatch(Vec::new()), 422, Metric::Mismatches),
         (Verdict::Spent, 503, Metric::RetryLater),
     ];
     for (verdict, status, metric) in verdicts {

@@ -149,7 +149,7 @@ fn a_request_with_a_different_body_sends_its_own_claim_instead_of_waiting() {
     let input = it.submission("k1", b"another body");
     it.feed(input);
     let claim = it.call();
-    it.reply(&claim, vec![refused(Verdict::Mismatch)]);
+    it.reply(&claim, vec![refused(Verdict::Mismatch(Vec::new()))]);
     assert!(it.waits(first));
     assert_eq!(it.counted(Metric::Mismatches), 1);
 }

@@ -12,6 +12,7 @@
 mod backlog;
 mod calls;
 mod commands;
+mod logins;
 mod long_calls;
 mod reports;
 mod stalled;
@@ -29,6 +30,7 @@ use self::long_calls::LongCalls;
 use self::reports::Reports;
 use self::state_streams::StateStreams;
 use super::host::{Buffer, Host, IdMap};
+use super::logins::CallId;
 use super::metrics::publish_rejection;
 use super::revisions;
 use super::shared::Shared;
@@ -64,6 +66,8 @@ struct Running {
     authorization: Option<String>,
     /// The HTTP calls in flight, by their token.
     pending: IdMap<Pending>,
+    /// The calls in flight that ask a service who calls, by their token.
+    login_calls: IdMap<CallId>,
     /// The gRPC streams to the server.
     state_streams: StateStreams,
     /// Tells the other workers how many upstream calls may stay open after their timeout.
@@ -119,8 +123,10 @@ impl Root {
 
     /// Handles the end of the filter's HTTP call to the server or to an upstream.
     pub fn on_http_call_response(&mut self, token: u32, header_count: usize, body_size: usize) {
-        if let Some(running) = &mut self.running {
-            running.on_http_call_response(token, header_count, body_size);
+        let Some(running) = &mut self.running else { return };
+        match running.login_calls.remove(&token) {
+            Some(id) => running.on_login_response(id, header_count, body_size),
+            None => running.on_http_call_response(token, header_count, body_size),
         }
     }
 
@@ -235,6 +241,7 @@ impl Running {
     /// Runs the engine and its commands. Inputs that streams have queued come before `inputs`, so
     /// that the engine's memory accounting includes all submitted requests.
     fn run_engine(&mut self, inputs: impl IntoIterator<Item = Input>) {
+        self.run_logins();
         let now_us = self.host.now_us();
         self.engine.report_unguarded(self.shared.metrics.take_unguarded());
         self.engine.set_state_stream(self.state_streams.is_in_use(now_us));
@@ -269,7 +276,7 @@ impl Running {
             commands = self.engine.handle_all(failures, now_us);
         }
 
-        if !self.backlog.is_empty() {
+        if !self.backlog.is_empty() || self.shared.logins.has_work() {
             self.shared.mailbox.wake(self.host.as_ref());
         }
     }
@@ -326,6 +333,8 @@ impl Running {
     fn is_idle(&self) -> bool {
         self.engine.is_idle()
             && self.pending.is_empty()
+            && self.login_calls.is_empty()
+            && !self.shared.logins.has_work()
             && self.state_streams.is_empty()
             && self.backlog.is_empty()
             && self.shared.observations.is_empty()

@@ -52,7 +52,9 @@ impl Reports {
     /// Whether any report has not reached a server yet.
     pub(super) fn has_unsent(&self, shared: &Shared) -> bool {
         let is_queued = !shared.results.is_empty() || !shared.observations.is_empty();
-        is_queued || (self.call_has_reports && self.unconfirmed.is_some())
+        is_queued
+            || shared.logins.has_reports()
+            || (self.call_has_reports && self.unconfirmed.is_some())
     }
 
     /// The body of the next call, if one is due: the unconfirmed call again, or else a new one. The

@@ -2,9 +2,10 @@
 
 use std::rc::Rc;
 
-use latchkey_core::config::{Config, SecretRef, read_secret, read_token};
+use latchkey_core::config::{Config, RuleMode, SecretRef, read_secret, read_token};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
+use latchkey_core::observe;
 use latchkey_core::wire::{TEXT_BYTES_MAX, state_v1 as wire};
 use sha2::{Digest, Sha256};
 
@@ -70,6 +71,9 @@ impl Running {
         let mut shared =
             Shared::new(config, secrets, node, worker, first_execution, queue, Rc::clone(&host));
         shared.revision = revision;
+        if shared.config.rules.iter().any(|rule| rule.mode == RuleMode::Observe) {
+            shared.written_rules = observe::written_rules(json);
+        }
 
         host.set_tick_period_ms(TICK_MS);
         Ok(Self {
@@ -79,6 +83,7 @@ impl Running {
             engine,
             authorization: token.map(|token| format!("Bearer {token}")),
             pending: IdMap::default(),
+            login_calls: IdMap::default(),
             state_streams,
             // Half of the random id is enough to tell this worker's entry from the others'.
             long_calls: LongCalls::new(u128::from_le_bytes(worker) as u64),

@@ -23,6 +23,7 @@ use latchkey_core::request::recipient::Recipient;
 use super::arriving::Arriving;
 use super::bodies::BodyWatchdog;
 use super::host::{Host, IdMap};
+use super::logins::Logins;
 use super::mailbox::Mailbox;
 use super::metrics::Metrics;
 use super::observations::Observations;
@@ -82,8 +83,15 @@ pub(super) struct Shared {
     pub(super) body_watchdog: BodyWatchdog,
     /// The memory of request bodies that are not complete yet.
     pub(super) arriving: Arriving,
+    /// The memory of whole requests that wait for the names of their clients.
+    pub(super) unnamed: Arriving,
     /// The beginnings of large uploads whose rule is not known yet.
     pub(super) uploads: Uploads,
+    /// What services have said about who calls, and what waits for that.
+    pub(super) logins: Logins,
+    /// The JSON of each rule, from which a server makes the rule that fits an observed request.
+    /// Empty if no rule observes.
+    pub(super) written_rules: Vec<String>,
     pub(super) timings: Timings,
     /// Set if the rules come from a file of their own.
     pub(super) revision: Option<Rc<Revision>>,
@@ -160,7 +168,10 @@ impl Shared {
             results,
             body_watchdog: BodyWatchdog::default(),
             arriving: Arriving::default(),
+            unnamed: Arriving::default(),
             uploads: Uploads::default(),
+            logins: Logins::default(),
+            written_rules: Vec::new(),
             timings: Timings::default(),
             revision: None,
             may_stop_requests,

@@ -333,7 +333,7 @@ impl Stream {
         let turn = self.apply_admission(shared, admission, progress);
 
         // The copy was needed only in this callback, in which Envoy shows just the last piece.
-        // After a pause, Envoy shows all that it holds.
+        // After a pause, Envoy shows all that it holds. A stream that has parked keeps its copy.
         self.held_body = None;
         turn
     }

@@ -16,6 +16,7 @@ impl Stream {
     /// The stream is over. If the filter has not answered it, its client has hung up, or Envoy has
     /// answered.
     pub fn on_log(&mut self) {
+        self.unpark();
         let Some(shared) = self.shared.clone() else { return };
 
         if let Some(effect) = self.effect.take() {
@@ -42,7 +43,7 @@ impl Stream {
             // After an internal redirect, the new stream reports the request, so do not report it
             // twice.
             if self.response_code_details() != INTERNAL_REDIRECT {
-                self.report_observed(&shared, *observed);
+                self.end_observation(&shared, *observed);
             }
             return;
         }

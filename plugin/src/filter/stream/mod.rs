@@ -16,12 +16,14 @@ mod copy;
 mod counting;
 mod end;
 mod events;
+mod naming;
 mod observe;
 mod reject;
 mod request;
 mod response;
 
 pub(super) use choosing::would_pass;
+pub(super) use observe::EndedObservation;
 
 use std::rc::Rc;
 
@@ -31,6 +33,7 @@ use latchkey_core::request::misses::Missed;
 
 use self::response::Response;
 use super::host::{Host, Map};
+use super::logins::Question;
 use super::metrics::Effect;
 use super::observations::BodyCopy;
 use super::shared::{REDIRECT_MARKER, RequestState, Sent, Shared};
@@ -104,6 +107,12 @@ pub struct Stream {
     rule: Option<usize>,
     /// Why no rule guards the request. It is counted at its end, when its status is known.
     missed: Option<Missed>,
+    /// What the filter has asked the service about who calls, until all have their answers.
+    questions: Vec<Question>,
+    /// What the whole request counts in [`Shared::unnamed`] meanwhile: a caller, and bytes.
+    unnamed_charge: Option<(String, usize)>,
+    /// Whether this only stands in for the stream, which waits for those answers.
+    is_parked: bool,
 }
 
 // === impl Stream ===
@@ -124,6 +133,9 @@ impl Stream {
             reader: None,
             rule: None,
             missed: None,
+            questions: Vec::new(),
+            unnamed_charge: None,
+            is_parked: false,
         }
     }
 

@@ -94,7 +94,9 @@ impl Stream {
         self.release_body_charge();
 
         match self.state {
-            StreamState::Passed | StreamState::Bypassed | StreamState::Observed(_) => {
+            StreamState::Passed | StreamState::Bypassed => Turn::Continue,
+            StreamState::Observed(ref mut observed) => {
+                observed.note_request_body(self.host.as_ref(), size);
                 Turn::Continue
             }
             StreamState::Observing { .. } => self.observe_request_body(size, end_of_stream),
@@ -265,6 +267,13 @@ impl Stream {
             }
         }
 
+        self.ask_who_calls(shared, &mut plan, rule);
+        if self.questions.is_empty()
+            && let Some(problem) = plan.sure_refusal()
+        {
+            return self.reject(problem, Some(rule));
+        }
+
         // A misconfigured Envoy never shows the body of a paused request, which would then hang.
         if !progress.is_whole
             && shared.body_watchdog.watch(self.host.as_ref(), self.id, plan.rule()).is_err()
@@ -326,6 +335,7 @@ impl Stream {
 
     /// Stops counting the incomplete request body towards the memory limit.
     pub(super) fn release_body_charge(&mut self) {
+        self.release_unnamed_charge();
         let Some(bytes) = self.charged_bytes.take() else { return };
         let Some(shared) = &self.shared else { return };
 
@@ -339,10 +349,16 @@ impl Stream {
 
     /// Hands the complete request to the root context, which claims its key. Rejects it instead if
     /// it is invalid or memory is short, and lets it pass if it has no key and needs none.
-    fn submit(&mut self) -> Turn {
+    pub(super) fn submit(&mut self) -> Turn {
+        let Some(shared) = self.shared.clone() else { return Turn::Pause };
+        if !self.questions.is_empty()
+            && let Some(turn) = self.name_client(&shared)
+        {
+            return turn;
+        }
+
         let state = std::mem::replace(&mut self.state, StreamState::Submitted);
         let StreamState::Buffering { plan, cluster, size } = state else { return Turn::Pause };
-        let Some(shared) = self.shared.clone() else { return Turn::Pause };
         let Some(rule) = shared.config.rules.get(plan.rule()) else {
             return self.reject(&responses::overloaded(Backoff::default()), None);
         };

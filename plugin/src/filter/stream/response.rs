@@ -48,6 +48,7 @@ impl Response {
 impl Stream {
     /// The response's headers are here.
     pub fn on_http_response_headers(&mut self, end_of_stream: bool) -> Turn {
+        self.unpark();
         if let StreamState::Submitted = self.state
             && let Some(shared) = &self.shared
         {

@@ -10,7 +10,9 @@ mod old_keys;
 mod recipes;
 
 use latchkey_core::config::{Owner, Part, Rule, plain_host};
-use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
+use latchkey_core::fingerprint::{
+    Candidate, Framed, PartDigests, Parts, Recipe, RequestDigest, Secret,
+};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 use latchkey_core::request::{cookies, find_key};
@@ -139,7 +141,14 @@ impl Digests {
                 if candidates.len() == CLAIM_CANDIDATES_MAX {
                     return candidates;
                 }
+                // A session's requests are never rejected for their differences.
+                let parts = if candidates.is_empty() && !subject.is_session {
+                    digest.framed.part_digests(&self.host, digest.recipe, &identity.0, secret)
+                } else {
+                    PartDigests::default()
+                };
                 candidates.push(Candidate {
+                    parts,
                     fingerprint: secret.fingerprint_of(&digest.value),
                     derived_key: derived_key.clone(),
                     recipe: digest.recipe,

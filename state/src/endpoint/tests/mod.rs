@@ -4,7 +4,7 @@ use std::task::Poll;
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::http::{HeaderMap, Method, StatusCode};
 use latchkey_core::budget::Budget;
-use latchkey_core::fingerprint::{Candidate, Fingerprint};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
@@ -168,7 +168,12 @@ fn terms() -> Terms {
 
 fn candidate(key: u8) -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: "a".into(), digest: [key; 32] };
-    Candidate { fingerprint, derived_key: "derived".into(), recipe: 0 }
+    Candidate {
+        fingerprint,
+        derived_key: "derived".into(),
+        recipe: 0,
+        parts: PartDigests::default(),
+    }
 }
 
 fn operation(key: u8, event: FilterEvent) -> Operation {

@@ -6,11 +6,14 @@ use serde::{Deserialize, Serialize};
 use crate::tables::buffered::Mergeable;
 
 /// The rejected requests of a key.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Blocked {
     /// How many rejected requests reused the key for a different request.
     pub mismatches: u64,
+    /// The parts in which the last of those has differed, if they are known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
     /// How many rejected requests were retries.
     pub retries: u64,
     /// When the last request was rejected, in µs.
@@ -26,6 +29,9 @@ impl Mergeable for Blocked {
         if self.until_us < now.0 {
             // The key has expired, so the counts so far belong to an earlier use of it.
             *self = Self::default();
+        }
+        if later.mismatches > 0 {
+            self.differences.clone_from(&later.differences);
         }
         self.mismatches += later.mismatches;
         self.retries += later.retries;

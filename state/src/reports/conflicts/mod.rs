@@ -91,6 +91,7 @@ impl Conflicts {
         if self.may_count_for_key(now, what, who, lifetime_us) {
             let rejection = Blocked {
                 mismatches: u64::from(is_mismatch),
+                differences: who.differences.clone(),
                 retries: u64::from(!is_mismatch),
                 last_at_us: now.0,
                 until_us: now.plus(lifetime_us).0,

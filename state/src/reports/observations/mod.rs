@@ -7,6 +7,7 @@
 
 mod alike;
 mod latest;
+mod limits;
 mod list;
 mod orders;
 mod tally;
@@ -20,6 +21,7 @@ use latchkey_core::record::journal::ObservedRun;
 use latchkey_core::wire::state_v1::Observation;
 
 pub use latest::LISTED_MAX;
+pub use limits::OverLimit;
 pub use list::{Listed, What};
 pub use orders::ListedOrder;
 
@@ -94,6 +96,14 @@ impl Observations {
         Ok(orders.into_latest_first())
     }
 
+    /// The last day's requests that would exceed a limit of their rule, the latest first.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn over_limits(&self, driver: &Driver) -> Result<Vec<OverLimit>, StoreError> {
+        Ok(self.0.limits.read(driver.side_data(), ONLY_LIST).await?.into_latest_first())
+    }
+
     pub(crate) fn dropped(&self) -> Dropped {
         self.0.findings.dropped("observations")
     }
@@ -103,7 +113,8 @@ impl Observations {
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
         let orders = self.0.orders.flush(driver.side_data(), is_last).await;
         let findings = self.0.findings.flush(driver.side_data(), is_last).await;
-        findings.and(orders)
+        let limits = self.0.limits.flush(driver.side_data(), is_last).await;
+        findings.and(orders).and(limits)
     }
 
     /// Stores and counts the requests that a gateway let pass in observe mode.

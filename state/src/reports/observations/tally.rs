@@ -18,6 +18,7 @@ use latchkey_core::transition::duplicates::Cause;
 use latchkey_core::transition::observed::{Answer, Finding, Forecast, News};
 use latchkey_core::wire::state_v1::Observation;
 
+use super::limits::{LimitList, OverLimit};
 use super::list::{List, ListName, Listed, What};
 use super::orders::{ListedOrder, OrderList};
 use crate::allowances::{Allowances, Share};
@@ -42,7 +43,8 @@ const NO_RECORD: Identity = Identity([0; 32]);
 /// For a finding that is listed by client, path and reason, and not by its key.
 const NO_KEY: &[u8] = &[];
 
-/// All orders that were paid twice are in one list, so the list needs no name.
+/// There is one list of orders that were paid twice, and one of requests over a limit. So they need
+/// no name.
 pub(super) const ONLY_LIST: &[u8] = &[];
 
 /// The buffered findings and the quotas of observe mode, which a server keeps between gateways'
@@ -51,6 +53,7 @@ pub(super) const ONLY_LIST: &[u8] = &[];
 pub(super) struct Lists {
     pub(super) findings: Buffered<List>,
     pub(super) orders: Buffered<OrderList>,
+    pub(super) limits: Buffered<LimitList>,
     /// Limits how many requests of unauthenticated senders are stored to find their retries.
     pub(super) unauthenticated_quota: Allowances,
     /// The retries that this server has seen in the current window of each retry budget.
@@ -97,6 +100,19 @@ impl<'a> Tally<'a> {
 
         if !observation.rejected.is_empty() {
             self.add_rejection(observation);
+        }
+
+        if let Some(excess) = &observation.excess {
+            let listed = OverLimit {
+                namespace: self.namespace.to_owned(),
+                rule: observation.rule.clone(),
+                request: observation.request.clone(),
+                request_id: observation.request_id.clone(),
+                exceeded: excess.clone().into(),
+                count: 1,
+                last_at_us: self.now.0,
+            };
+            self.lists.limits.add(ONLY_LIST, self.now, |list| list.put(listed.entry_key(), listed));
         }
 
         if observation.resent {

@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use latchkey_core::budget::Budget;
-use latchkey_core::fingerprint::{Candidate, Fingerprint};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
 use latchkey_core::operation::{Claim, Fail, FailKind};
 use latchkey_core::record::journal::CannotTell;
 use latchkey_core::record::order::OrderDigest;
@@ -23,7 +23,12 @@ fn run(address: u8) -> ObservedRun {
     let fingerprint = Fingerprint { version: 1, secret: "a".into(), digest: [address; 32] };
     let claim = Claim {
         execution: ExecutionId(fastrand::u128(1..).to_be_bytes()),
-        candidates: vec![Candidate { fingerprint, derived_key: "derived".into(), recipe: 1 }],
+        candidates: vec![Candidate {
+            fingerprint,
+            derived_key: "derived".into(),
+            recipe: 1,
+            parts: PartDigests::default(),
+        }],
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 30,

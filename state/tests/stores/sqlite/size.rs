@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use latchkey_core::budget::Budget;
-use latchkey_core::fingerprint::{Candidate, Fingerprint};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Reply};
 use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, Sealed, Subject, Terms};
@@ -36,7 +36,12 @@ fn new_claim() -> Claim {
     let fingerprint = Fingerprint { version: 1, secret: "1".to_owned(), digest: random_bytes() };
     Claim {
         execution: ExecutionId(random_bytes()),
-        candidates: vec![Candidate { fingerprint, recipe: 0, derived_key: random_id() }],
+        candidates: vec![Candidate {
+            fingerprint,
+            recipe: 0,
+            derived_key: random_id(),
+            parts: PartDigests::default(),
+        }],
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 3,

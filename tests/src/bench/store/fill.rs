@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use latchkey_core::budget::Budget;
-use latchkey_core::fingerprint::{Candidate, Fingerprint};
+use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
@@ -251,6 +251,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
             fingerprint,
             derived_key: format!("{number:036}"),
             recipe: 0,
+            parts: PartDigests::default(),
         }],
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,

@@ -58,6 +58,8 @@ impl Gunicorn {
         let modules = [fetched(&["gunicorn"])?, EXAMPLES.into(), SCRIPTS.into()];
         let mut command = Command::new("python3");
         command.args(["-m", "gunicorn", "--workers", "4", "--bind", &address.to_string()]);
+        // Tests that run at once would share one control socket in the home folder.
+        command.arg("--no-control-socket");
         command.arg("deploys:application").current_dir(&folder);
         command.env("PYTHONPATH", std::env::join_paths(modules)?);
         // Compiled files make each start cheaper, and must stay out of the repository.

@@ -33,10 +33,13 @@ def roll(fleet, kind):
             while payments.enter_context(fleet.running_payment(kind)) != port:
                 pass
             fleet.processes[port].terminate()
-            until("the host drains", lambda port=port: not is_listening(port))
-            # gunicorn may leave idle connections open while it drains, so chance would decide.
             if kind == "node":
+                until("the host drains", lambda port=port: not is_listening(port))
                 fleet.pay(kind)
+            else:
+                # gunicorn's port stays open while it drains, so chance would decide about a new payment.
+                log = fleet.folder / f"host-{port}.log"
+                until("the host drains", lambda log=log: "Handling signal: term" in log.read_text())
         fleet.processes[port].wait()
         fleet.pay(kind)
         fleet.start_host(kind, port)

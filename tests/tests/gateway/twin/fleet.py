@@ -73,7 +73,7 @@ class Fleet(Rig):
                 self.start_host(kind, port)
 
     def start_host(self, kind, port):
-        gunicorn = [sys.executable, "-Bm", "gunicorn", "--threads=4", f"--bind=127.0.0.1:{port}", f"--pythonpath={HERE}"]
+        gunicorn = [sys.executable, "-Bm", "gunicorn", "--no-control-socket", "--threads=4", f"--bind=127.0.0.1:{port}", f"--pythonpath={HERE}"]
         command = {
             "node": [self.options.node, HERE / "service.cjs", str(port)],
             "gunicorn": [*gunicorn, "--keep-alive=600", "service"],

@@ -80,7 +80,7 @@ class Callers(Case):
             self.is_compared(name)
         self.runs("key", {"amount": 1})
         self.replays("key", {"amount": 2})
-        self.assertIn("credentials, method and URL.", self.stops("key", headers={"authorization": "other"}).text)
+        self.assertIn("What differs: credential.", self.stops("key", headers={"authorization": "other"}).text)
 
     def test_a_header_that_once_named_clients_is_compared_like_any_account(self):
         self.configure({"rules": [NAMED | {"previous": [{"client": {"header": "x-account", "realm": "old"}}]}]})

@@ -61,6 +61,30 @@ fn the_first_rule_fits_an_ordinary_api_also_one_that_checks_its_own_tokens() -> 
 }
 
 #[test]
+fn a_rule_can_ask_a_django_that_insists_on_https() -> anyhow::Result<()> {
+    let modules = with_pages(fetched(&["services"])?)?;
+    output(unittest(&["django_login"])?.env("PYTHONPATH", modules)).map(drop)
+}
+
+#[test]
+fn gitea_goes_live_unchanged_and_a_lookup_resolves_what_it_has_done() -> anyhow::Result<()> {
+    let mut test = unittest(&["lookups.Applications.test_gitea"])?;
+    output(test.env("GITEA", fetched(&["gitea"])?)).map(drop)
+}
+
+#[test]
+#[ignore = "builds PocketBase"]
+fn pocketbase_goes_live_unchanged_and_a_lookup_resolves_what_it_has_done() -> anyhow::Result<()> {
+    let mut test = unittest(&["lookups.Applications.test_pocketbase"])?;
+    output(test.env("POCKETBASE", fetched(&["pocketbase"])?)).map(drop)
+}
+
+#[test]
+fn a_422_says_what_differs_and_observing_what_would_break() -> anyhow::Result<()> {
+    output(&mut unittest(&["explanations"])?).map(drop)
+}
+
+#[test]
 fn the_smallest_rule_leaks_and_repeats_nothing() -> anyhow::Result<()> {
     output(&mut unittest(&["defaults", "charsets"])?).map(drop)
 }

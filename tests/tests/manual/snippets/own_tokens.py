@@ -1,135 +1,216 @@
 """Both ways of docs/identify.md to guard a service that checks its own tokens."""
 
-import re
+import json
+import socket
+import threading
 import uuid
-from textwrap import indent
+from concurrent.futures import ThreadPoolExecutor
 
 from rig.case import Case, fields
-from rig.envoy import API, NO_LOGIN
-from rig.programs import LATCHKEY
-from rig.service import Reply, Service, crash
+from rig.envoy import API, API_KEYS, NO_LOGIN, count
+from rig.programs import LATCHKEY, Programs, until
+from rig.service import Reply, crash
 from snippets import guide_rule, inline, snippet
 
-ASKS = snippet("docs/identify.md", "Let Envoy ask your service", "yaml")
+ASKS = fields(snippet("docs/identify.md", "Let the rule ask your service", "json"))
 COMPARES = fields(snippet("docs/identify.md", "Or compare the credential", "json"))
 PATH = "/v1/payouts"
 
+# A script that gives callers the same names as the page's rule.
+SCRIPT = """\
+          - name: ask_who_calls
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+              default_source_code:
+                inline_string: |
+                  function envoy_on_request(request)
+                    local _, body = request:httpCall("payouts", { [":method"] = "GET", [":path"] = "/me",
+                      [":authority"] = "api", authorization = request:headers():get("authorization") }, nil, 5000)
+                    request:headers():replace("x-client-id", body:match('"record": {"id": (%d+)'))
+                  end
+"""
+
+
+def user(name, status=200, **more):
+    return Reply(status, {"id": 9, "record": {"id": name, **more}})
+
+
 # What `/me` answers for each token.
 CALLERS = {
-    "alice-1": Reply(200, {"team": {"id": 9}, "motto": 'a "{" is no "id": 8', "id": 1}),
-    "alice-2": Reply(200, b'{\n  "id" : 1,\n  "name": "Alice",\n  "account": 2\n}'),
-    "bob": Reply(200, {"teams": [{"id": 1}], "id": 2, "account": 1}),
-    "zed": Reply(200, {"id": "renamed:zed", "account": 3}),
-    "ann-lee": Reply(200, {"id": "Ann, Lee"}),
-    "ann-roe": Reply(200, {"id": "Ann, Roe"}),
-    "expired": Reply(401, {"id": 1}),
-    "moved": Reply(302, {"id": 1}),
-    "limited": Reply(429, {"id": 1}),
-    "broken": Reply(500, {"id": 1}),
-    "crashing": crash,
-    "forbidden": Reply(403, {"id": 1}),
-    "guest": Reply(200, {"id": None, "team": {"id": 1}}),
-    "fraction": Reply(200, {"id": 1.5}),
-    "escaped": Reply(200, {"id": '1"2'}),
-    "list": Reply(200, b'[{"id": 1}]'),
+    "alice-1": user(1),
+    "alice-2": user(1, account=2),
+    "bob": user(2, account=1),
+    "ann-lee": user("Ann, Lee"),
+    "ann-roe": user("Ann, Roe"),
+    "expired": user(1, 401),
+    "moved": user(1, 302),
+    "guest": user(None),
+    "fraction": user(1.5),
     "page": Reply(200, b'<html>"id": 1,</html>'),
     "empty": Reply(200, b""),
+    "forbidden": user(1, 403),
+    "limited": user(1, 429),
+    "broken": user(1, 500),
+    "huge": user(1, bio="x" * 300_000),
+    "crashing": crash,
 }
-
-
-def who_calls(request):
-    token = request.headers.get("authorization", "").removeprefix("Bearer ")
-    session = request.headers.get("cookie", "").removeprefix("session=")
-    return CALLERS.get(token or session, Reply(401))(request)
 
 
 def as_caller(token, **headers):
     return {"path": PATH, "headers": {"authorization": token and f"Bearer {token}", **headers}}
 
 
-class EnvoyAsks(Case):
+class RuleAsks(Case):
     def setUp(self):
         super().setUp()
-        logins = Service(who_calls)
-        self.addCleanup(logins.server_close)
-        self.addCleanup(logins.shutdown)
-
-        # The page's filter takes the place of the API keys. It asks a cluster of its own, so that each call of
-        # the service is a payout.
-        self.lua = indent(ASKS.replace('"payouts"', '"logins"'), " " * 10)
-        file = re.sub(r" +http_filters:\n.*?hide_credentials: true }\n", lambda _: self.lua, API, flags=re.DOTALL)
-        cluster = API.partition("  clusters:\n")[2]
-        file += cluster.replace("payouts", "logins").replace("8080", str(logins.server_port))
-        client = fields(inline("docs/identify.md", '"client": { "header": "x-client-id" }'))
-        rule = guide_rule(**client, key={"required": False, "also": ["x-idempotency-key"]})
-        self.file, self.rule = file.replace("prefix: /v1/", "prefix: /"), rule
+        self.logins, self.may_answer = [], threading.Event()
+        self.may_answer.set()
+        self.service.aside["/me"] = self.who_calls
+        self.addCleanup(self.service.aside.clear)
+        self.addCleanup(self.may_answer.set)
         self.settings = {"namespace": uuid.uuid4().hex[:12], "state": {"timeout_ms": 2500}}
-        self.gateway = self.add_filter_to(self.file, rule, **self.settings)
 
-    def test_the_file_passes_a_strict_check(self):
-        self.gateway.run(LATCHKEY, "check", "rules.json", "--envoy", "envoy.yaml", "--strict")
+    def who_calls(self, request):
+        self.logins.append(request)
+        self.may_answer.wait()
+        token = request.headers.get("authorization", "").removeprefix("Bearer ")
+        session = request.headers.get("cookie", "").removeprefix("session=")
+        return CALLERS.get(token or session, Reply(401))(request)
+
+    def start(self, filters="", **more):
+        self.gateway = self.add_filter_to(API_KEYS.sub(lambda _: filters, API), guide_rule(**ASKS | more), **self.settings)
 
     def test_a_renewed_token_gets_the_replay_and_no_other_caller_does(self):
-        self.runs_once("key", **as_caller("alice-1"))
+        self.start()
+        self.gateway.run(LATCHKEY, "check", "rules.json", "--envoy", "envoy.yaml", "--strict")
+        self.runs_once("key", **as_caller("alice-1", **{"x-forwarded-for": "127.0.0.7"}))
+        [login] = self.logins
+        self.assertEqual([login.headers[f"x-forwarded-{name}"] for name in ("proto", "for")], ["http", "127.0.0.7"])
+        self.assertFalse({"x-envoy-internal", "idempotency-key"} & login.headers.keys())
+
         self.replays("key", **as_caller("alice-2"))
         self.replays("key", **as_caller(None, cookie="session=alice-2"))
-        self.replays(None, **as_caller("alice-2", **{"x-idempotency-key": "key"}))
         for other in ("bob", "ann-lee", "ann-roe"):
-            self.runs_once("key", **as_caller(other, **{"x-client-id": "1"}))
+            self.runs_once("key", **as_caller(other))
 
-    def test_the_check_notes_an_edit_that_renames_callers(self):
-        old = (self.gateway.folder / "envoy.yaml").read_text()
-        self.gateway.write("OLD.yaml", old)
-        check = inline("docs/identify.md", "latchkey check --envoy envoy.yaml --against OLD.yaml").split()[1:]
-        self.assertIn("Stored keys are kept", self.gateway.run(LATCHKEY, *check).stdout)
+        asked = len(self.logins)
+        for key, method in [(None, "POST"), ("key", "GET")]:
+            self.passes_unguarded(key, method=method, **as_caller("expired"))
+        self.assertEqual(len(self.logins), asked)
 
-        self.gateway.write("envoy.yaml", old.replace('"/me", "id"', '"/me", "name"'))
-        report = self.gateway.run(LATCHKEY, *check).stdout
-        self.assertIn("note[client-filter-changed]", report)
-        self.assertNotIn("Stored keys are kept", report)
+    def test_without_a_sure_name_nothing_runs_and_nothing_is_replayed(self):
+        self.start()
+        self.runs_once("key", **as_caller("alice-1"))
+        for status, tokens in [
+            (401, ["expired", "moved", "guest", "fraction", None]),
+            (403, ["forbidden"]),
+            (503, ["limited", "broken", "huge", "crashing", "page", "empty"]),
+        ]:
+            for token in tokens:
+                self.assertEqual(self.stops("key", **as_caller(token)).status, status, token)
+
+    def test_requests_share_one_call_also_if_its_first_client_hangs_up(self):
+        for execute in [{}, {"execute": {"mode": "attached"}}]:
+            self.settings["namespace"] = uuid.uuid4().hex[:12]
+            self.start(**execute)
+            self.runs_once("warm", **as_caller("bob"))
+            self.logins.clear()
+            self.may_answer.clear()
+            with socket.create_connection(("127.0.0.1", self.port)) as gone:
+                head = "host: localhost\r\nauthorization: Bearer alice-1\r\nidempotency-key: gone\r\ncontent-length: 2"
+                gone.sendall(f"POST {PATH} HTTP/1.1\r\n{head}\r\n\r\n{{}}".encode())
+                until("the service is asked", lambda: self.logins)
+            until("Envoy has noticed", lambda: self.active_requests() == 0)
+
+            before, bodies = len(self.service.requests), ["", "{}", "x" * 500_000] * 10
+            with ThreadPoolExecutor(len(bodies)) as clients:
+                sent = [clients.submit(self.send, f"key-{n}", body, **as_caller("alice-1")) for n, body in enumerate(bodies)]
+                until("all wait", lambda bodies=bodies: self.active_requests() == len(bodies))
+                self.may_answer.set()
+            self.assertEqual({response.result().status for response in sent}, {201})
+            self.assertCountEqual([request.body.decode() for request in self.service.requests[before:]], bodies)
+            self.assertEqual(len(self.logins), 1)
+
+    def active_requests(self):
+        return count(self.gateway.admin_port, "http.edge.downstream_rq_active")
+
+    def test_observing_waits_for_no_name_and_refuses_nothing(self):
+        self.start(mode="observe")
+        key = str(uuid.uuid4())
+        self.may_answer.clear()
+        self.runs(key, **as_caller("alice-1"))
+        self.may_answer.set()
+        for token in ["alice-2", "broken", "expired", None]:
+            self.runs(key, **as_caller(token))
+
+        def findings():
+            listed = self.server.operate("observations")["requests"]
+            return {(row["observed_as"], row["client"]) for row in listed}
+
+        until("the retry is found under its caller's name", lambda: ("prevented", "1") in findings())
+
+    def test_the_keys_of_a_script_are_found_after_the_switch(self):
+        old = {"client": {"header": "x-client-id"}}
+        self.start(SCRIPT, **old)
+        self.runs_once("key", **as_caller("alice-1"))
+        old_file = (self.gateway.folder / "envoy.yaml").resolve()
+
+        self.start(SCRIPT, previous=[old])
+        report = self.gateway.run(LATCHKEY, "check", "--envoy", "envoy.yaml", "--against", old_file, "--json").stdout
+        self.assertEqual([it["id"] for it in json.loads(report)["findings"] if it["id"].startswith("keys-")], [])
+        self.replays("key", **as_caller("alice-2"))
+        self.runs_once("later", **as_caller("alice-2"))
+
+        self.start()
+        for key in ("key", "later"):
+            self.replays(key, **as_caller("alice-1"))
+        self.runs_once("key", **as_caller("bob"))
 
     def test_renamed_callers_keep_their_keys_and_get_nobody_elses(self):
+        self.start()
         self.runs_once("key", **as_caller("bob"))
-        self.runs_once("key", **as_caller("zed"))
-
-        copy = self.lua.partition("\n")[2].replace("x-client-id", "x-account").replace('"/me", "id"', '"/me", "account"')
-        renamed = fields(snippet("docs/identify.md", "Rename callers", "json"))
-        self.add_filter_to(self.file.replace(self.lua, self.lua + copy), self.rule | renamed, **self.settings)
-
+        self.start(client=ASKS["client"] | {"field": "record.account", "realm": "renamed"}, previous=[ASKS])
         self.replays("key", **as_caller("bob"))
         # Alice's account is Bob's id.
         self.runs_once("key", **as_caller("alice-2"))
-        # Zed's id begins with the realm, so the gateway must not look under it.
-        self.rejects("client-unknown", "key", **as_caller("zed"))
-        # The script skips this spelling of the path, but the rule does not.
-        forged = as_caller(None, **{"x-account": "2", "x-client-id": "1"}) | {"path": f"/{PATH}"}
-        self.rejects("client-unknown", "key", **forged)
 
-    def test_a_stuck_key_names_its_caller_and_runs_with_a_renewed_token_after_its_release(self):
-        key = str(uuid.uuid4())
-        self.holds(key, reply=Reply(500), **as_caller("alice-1"))
-        self.assertEqual(self.find(key)["client"], "1")
+        self.start(previous=[{"client": ASKS["client"] | {"field": "record.account", "realm": "renamed"}}])
+        self.assertEqual(self.stops("key", **as_caller("ann-lee")).status, 503, "her old name is unknown")
 
-        released = self.server.command("keys", "release", key, "--reason", "not in the log", "--yes")
-        self.assertEqual(released.returncode, 0, released)
-        self.assertNotIn("renewed token", released.stderr)
-        self.runs_once(key, **as_caller("alice-2"))
+    def test_internal_clients_keep_their_mark_and_the_call_has_none(self):
+        internal = "internal_address_config: { cidr_ranges: [ { address_prefix: 127.0.0.0, prefix_len: 8 } ] }"
+        lines = f"use_remote_address: true\n          {internal}\n          stat_prefix:"
+        self.add_filter_to(API_KEYS.sub("", API).replace("stat_prefix:", lines), guide_rule(**ASKS), **self.settings)
+        self.runs_once("key", **as_caller("bob"))
+        self.assertNotIn("x-envoy-internal", self.logins[0].headers)
+        self.runs(None, **as_caller("bob"))
+        self.assertIn("x-envoy-internal", self.service.requests[-1].headers)
 
-    def test_without_a_sure_name_nothing_runs_and_nothing_is_replayed(self):
-        self.runs_once("key", **as_caller("alice-1"))
-        for status, tokens in [
-            (401, ["expired", "moved", None]),
-            (403, ["forbidden"]),
-            (503, ["limited", "broken", "crashing", "guest", "fraction", "escaped", "list", "page", "empty"]),
+    def test_the_clusters_filter_follows_the_file_and_remove_restores_it(self):
+        old, internal = API_KEYS.sub("", API), "          internal_address_config: {}\n"
+        with Programs() as user:
+            file = user.write("envoy.yaml", old)
+            user.write("rules.json", json.dumps({"rules": [guide_rule(**ASKS)]}))
+            into = [LATCHKEY, "envoy-config", "--into", file, "--write"]
+            for lines in ["", internal, ""]:
+                text = file.read_text().replace(internal, "")
+                file.write_text(text.replace("stat_prefix: edge\n", "stat_prefix: edge\n" + lines, 1))
+                user.run(*into, "--config", "rules.json")
+                self.assertEqual("latchkey-login" in file.read_text(), bool(lines))
+                self.assertIn("up to date", user.run(*into).stderr)
+            user.run(*into, "--remove")
+            self.assertEqual(file.read_text(), old)
+
+    def test_a_route_that_keeps_callers_from_choosing_a_name_is_refused(self):
+        for change in [
+            "request_headers_to_remove: [X-User-Id]\n                route:",
+            "request_headers_to_add: [ { header: { key: x-tenant, value: a } } ]\n                route:",
+            "request_headers_to_remove: [x-forwarded-host]\n                route:",
+            "route:\n                  host_rewrite_literal: shop",
+            "route:\n                  append_x_forwarded_host: true",
         ]:
-            for token in tokens:
-                response = self.stops("key", **as_caller(token, **{"x-client-id": "1"}))
-                self.assertEqual(response.status, status, token)
-
-    def test_other_requests_pass_unasked_and_without_the_name_that_they_have_sent(self):
-        for key, method, path in [(None, "POST", PATH), ("key", "GET", PATH), ("key", "POST", "/oauth/token")]:
-            self.runs(key, method=method, **as_caller("expired", **{"x-client-id": "1"}) | {"path": path})
-            self.assertNotIn("x-client-id", self.service.requests[-1].headers)
+            with self.assertRaisesRegex(AssertionError, "login-skips-route"):
+                self.add_filter_to(API.replace("  route:", f"  {change}"), guide_rule(**ASKS))
 
 
 class RuleCompares(Case):

@@ -59,9 +59,11 @@ impl PendingDecision<'_> {
         self.compare_with_waiting(own, lookup).await
     }
 
-    /// A service neither approves nor replaces what a person has proposed.
+    /// A service neither approves nor replaces what a person has proposed. A lookup does neither to
+    /// any proposal.
     fn refuse_service_after_person(&self, first: &Proposal) -> ApiResult<()> {
-        if self.is_by_service() && !names::is_service(&first.actor) {
+        let is_lookup = matches!(self.grounds, Grounds::Lookup(_));
+        if is_lookup || (self.is_by_service() && !names::is_service(&first.actor)) {
             let why = format!("A proposal of {} already waits for this key.", first.actor);
             return Err(ApiError::unprocessable(why));
         }

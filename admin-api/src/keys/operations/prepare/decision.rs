@@ -102,9 +102,10 @@ impl PendingDecision<'_> {
             // The preview of a provider's file has searched the index. Only newer keys are left to
             // find, and each label's own list of keys has those.
             Grounds::File(_) => Search::LabelHistories,
-            Grounds::OneKey { .. } | Grounds::Selection | Grounds::Answer => {
-                Search::Whole(NamedBy::Label)
-            }
+            Grounds::OneKey { .. }
+            | Grounds::Selection { .. }
+            | Grounds::Lookup(_)
+            | Grounds::Answer => Search::Whole(NamedBy::Label),
         };
         let keys = [(self.change.identity, self.record)];
         let found = other_keys(self.admin, &self.by.actor.sees(), &keys, search).await;

@@ -141,7 +141,10 @@ fn only_an_attempt_that_did_nothing_frees_its_key_for_another_request() {
         let reply = after(&[answer]).claim(order_claim(2, "a", 2, HOLD));
         assert_eq!(matches!(reply, Reply::Claimed(_)), is_free, "{answer}");
     }
-    assert_eq!(after(&["307 succeeded"]).refuses(order_claim(2, "a", 7, HOLD)), Verdict::Mismatch);
+    assert_eq!(
+        after(&["307 succeeded"]).refuses(order_claim(2, "a", 7, HOLD)),
+        Verdict::Mismatch(Vec::new())
+    );
 }
 
 #[test]

@@ -79,7 +79,7 @@ fn a_paid_order_is_replayed_to_the_same_request_and_closed_to_any_other() {
         let completed = Verdict::OrderCompleted { status: 201 };
         assert_eq!(store.refuses(order_claim(2, key, 2, HOLD)), completed, "{key}");
     }
-    assert_eq!(store.refuses(order_claim(2, "a", 2, HOLD)), Verdict::Mismatch);
+    assert_eq!(store.refuses(order_claim(2, "a", 2, HOLD)), Verdict::Mismatch(Vec::new()));
 }
 
 #[test]

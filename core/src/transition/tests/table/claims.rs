@@ -29,7 +29,7 @@ fn a_claim_without_any_fingerprint_cannot_open_a_record() {
     let mut store = Store::new();
     let mut bare = claim(1, REEXECUTE);
     bare.candidates.clear();
-    assert_eq!(store.claim(bare), Reply::NotClaimed(Verdict::Mismatch));
+    assert_eq!(store.claim(bare), Reply::NotClaimed(Verdict::Mismatch(Vec::new())));
     assert_eq!(store.state(), "absent");
 }
 

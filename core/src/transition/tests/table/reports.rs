@@ -357,7 +357,10 @@ fn a_failure_report_needs_a_fencing_token_unless_the_request_was_never_sent() {
     let (mut store, _) = live(HOLD);
     for kind in [FailKind::NotDone, FailKind::Ambiguous] {
         let fail = Fail { kind, ..unheard(1) };
-        assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Fenced(Verdict::Mismatch));
+        assert_eq!(
+            store.filter(FilterEvent::Fail(fail)),
+            Reply::Fenced(Verdict::Mismatch(Vec::new()))
+        );
         assert_eq!(store.state(), "in progress");
     }
     assert_eq!(store.filter(FilterEvent::Fail(unheard(1))), Reply::Reported);

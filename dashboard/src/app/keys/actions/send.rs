@@ -201,12 +201,17 @@ impl Change {
 
         let operated: BulkOperated = match self.task {
             Task::Decide(KeyAction::Release) => {
-                fetch::post("/keys/release", &BulkRelease { keys, reason, force }).await?
+                fetch::post(
+                    "/keys/release",
+                    &BulkRelease { keys, reason, force, despite: Vec::new() },
+                )
+                .await?
             }
             Task::Decide(KeyAction::Resolve) => {
                 let status = self.status;
                 let response = self.response.clone();
-                let body = BulkResolve { keys, reason, force, status, response };
+                let body =
+                    BulkResolve { keys, reason, force, status, response, despite: Vec::new() };
                 fetch::post("/keys/resolve", &body).await?
             }
             Task::Decide(KeyAction::Delete) => {

@@ -49,10 +49,13 @@ pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
         }
     });
     let reused = (detail.mismatches > 0 && !key.is_order).then(|| {
+        let parts = detail.differences.join(", ");
+        let what = (!parts.is_empty()).then(|| format!(" What differed in the last one: {parts}."));
         view! {
             <p class="why">
                 "The client also sent different requests with this key. They were rejected, and \
                  did not run."
+                {what}
             </p>
         }
     });

@@ -143,7 +143,8 @@ impl UsersFiles {
                 }
             };
 
-            hide_backups_from_git(&backup);
+            // Envoy's file can have API keys.
+            hide_from_git(&backup);
             notes.push(format!("changed {}. The old file is {}", old.name, backup.display()));
             written.push(file);
         }
@@ -188,14 +189,6 @@ impl UsersFile {
             .diff_lines(text.as_str(), self.new.as_str());
         lines.unified_diff().header(name, name).to_string()
     }
-}
-
-/// Makes Git ignore the backup, because Envoy's file can have API keys. The pattern also fits later
-/// copies, such as `FILE.bak.2`.
-fn hide_backups_from_git(backup: &Path) {
-    let name = backup.to_string_lossy();
-    let without_number = name.trim_end_matches(char::is_numeric).trim_end_matches('.');
-    hide_from_git(format!("{without_number}*").as_ref());
 }
 
 fn read_main_file(path: &Path, will_write: bool) -> Result<Document, String> {

@@ -78,7 +78,7 @@ fn memory_is_released_however_an_execution_ends() {
     let mut it = bounded(1_000_000);
     it.submit("refused");
     let claim = it.call();
-    it.reply(&claim, vec![refused(Verdict::Mismatch)]);
+    it.reply(&claim, vec![refused(Verdict::Mismatch(Vec::new()))]);
     it.assert_idle();
 
     it.submit("unreadable");
@@ -98,7 +98,7 @@ fn memory_is_released_however_an_execution_ends() {
     let completion = it.call();
     it.pass(PATIENCE);
     assert_eq!(it.engine.usage().bytes, 500, "still to be stored");
-    it.reply(&completion, vec![fenced(Verdict::Mismatch)]);
+    it.reply(&completion, vec![fenced(Verdict::Mismatch(Vec::new()))]);
     it.assert_idle();
 
     let running = it.running("failed");

@@ -8,34 +8,36 @@
 //! request's *claim* (its bid for the idempotency key) and its result. The server plays both
 //! against its record of the key, to show operators which duplicates enforcing would have stopped.
 //!
-//! `exchange` builds that report. A rule's `outcomes` setting (`Rule::statuses` here) says which
+//! `ended` and `exchange` build that report. A rule's `outcomes` setting (`Rule::statuses` here) says which
 //! responses mean success or failure.
 
+mod ended;
 mod exchange;
 
 use latchkey_core::config::{Execute, Rule};
-use latchkey_core::http::classify::{HOST_HEADER, UpstreamResponse, challenge};
+use latchkey_core::http::classify::{HOST_HEADER, challenge};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::rpc;
-use latchkey_core::observe;
-use latchkey_core::record::journal::CannotTell;
+use latchkey_core::observe::Transport;
 use latchkey_core::time::StoreTime;
 
-use self::exchange::Exchange;
+pub(in crate::filter) use self::ended::EndedObservation;
 use super::attributes::HostAttributes;
+use super::naming::take_answers;
 use super::{BodyProgress, Stream, StreamState};
-use crate::engine::CallResult;
 use crate::filter::access_log;
 use crate::filter::host::{Buffer, Host, Map, Turn, split_response};
 use crate::filter::observations::BodyCopy;
 use crate::filter::shared::Shared;
-use crate::request::{Headers, ObservedRequest, Plan, rejected, too_large};
-use crate::responses::retry_after_us;
+use crate::request::{Headers, ObservedRequest, Plan, rejected};
+use crate::responses::is_stream;
 
 /// A request that has gone upstream in observe mode, and the part of its response that has arrived.
 pub(super) struct Observed {
     rule: usize,
-    request: ObservedRequest,
+    request: Request,
+    /// Its sizes and times so far. `None` if enforcing would not guard it.
+    transport: Option<Transport>,
     /// When the request went upstream, as wall-clock time, so that requests of all workers and
     /// gateways can be ordered.
     began_us: u64,
@@ -50,7 +52,27 @@ pub(super) struct Observed {
     body: Option<BodyCopy>,
 }
 
+enum Request {
+    Described(Box<ObservedRequest>),
+    /// The service has not said yet who calls.
+    Unnamed {
+        plan: Box<Plan>,
+        body: BodyCopy,
+    },
+}
+
 impl Observed {
+    /// Counts `size` more bytes of a request's body that is too large to copy.
+    pub(super) fn note_request_body(&mut self, host: &dyn Host, size: usize) {
+        // A slow upload is no slow answer.
+        if self.responded_us.is_none() {
+            self.began_us = host.unix_us();
+        }
+        if let Some(transport) = &mut self.transport {
+            transport.request_bytes = transport.request_bytes.saturating_add(size as u64);
+        }
+    }
+
     /// Saves the response's headers and time, and decides whether its body must be copied too.
     pub(super) fn note_headers(&mut self, host: &dyn Host, shared: &Shared) {
         let (status, mut headers) = split_response(host.map(Map::ResponseHeaders));
@@ -60,7 +82,13 @@ impl Observed {
         self.needs_body = status.is_some_and(|status| {
             challenge::depends_on_body(status, &headers) || rpc::depends_on_body(status, &headers)
         });
-        self.responded_us = Some(host.unix_us());
+        let now_us = host.unix_us();
+        self.responded_us = Some(now_us);
+        if let Some(transport) = &mut self.transport {
+            let has_length = headers.iter().any(|(name, _)| name == "content-length");
+            transport.note_headers(now_us.saturating_sub(self.began_us), has_length);
+            transport.has_stream_type = is_stream(&headers);
+        }
 
         // If the rule's `outcomes` read the body, copy as much as enforcing would. If nothing reads
         // it, copy none.
@@ -77,6 +105,10 @@ impl Observed {
 
     /// Copies the next `size` bytes of the response's body, if the body is needed.
     pub(super) fn note_body(&mut self, host: &dyn Host, size: usize) {
+        if let Some(transport) = &mut self.transport {
+            transport.note_body(host.unix_us().saturating_sub(self.began_us), size as u64);
+        }
+
         let Some(body) = &mut self.body else { return };
         if size == 0 {
             return;
@@ -91,9 +123,12 @@ impl Observed {
 
 impl Stream {
     /// Starts copying the request's body, beginning with the part that has already arrived.
-    pub(super) fn start_observing(&mut self, plan: Box<Plan>, progress: BodyProgress) -> Turn {
-        let Some(shared) = &self.shared else { return Turn::Continue };
+    pub(super) fn start_observing(&mut self, mut plan: Box<Plan>, progress: BodyProgress) -> Turn {
+        let Some(shared) = self.shared.clone() else { return Turn::Continue };
         access_log::set_outcome(self.host.as_ref(), "observed", None);
+        if let Some(rule) = shared.config.rules.get(plan.rule()) {
+            self.ask_who_calls(&shared, &mut plan, rule);
+        }
 
         let body = progress.passed.unwrap_or_else(|| shared.observations.new_body_copy());
         self.state = StreamState::Observing { plan, body };
@@ -101,36 +136,47 @@ impl Stream {
     }
 
     /// Copies the next `size` bytes of the request's body, without delaying them. At the body's
-    /// end, prepares the report, and waits for the response. A request that is too large, or cannot
-    /// be copied, is not followed any further.
+    /// end, prepares the report, and waits for the response. A request that cannot be copied is not
+    /// followed any further.
     pub(super) fn observe_request_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
-        let StreamState::Observing { plan, mut body } = state else { return Turn::Continue };
-        let Some(shared) = &self.shared else { return Turn::Continue };
+        let StreamState::Observing { mut plan, mut body } = state else { return Turn::Continue };
+        let Some(shared) = self.shared.clone() else { return Turn::Continue };
         let index = plan.rule();
         let Some(rule) = shared.config.rules.get(index) else { return Turn::Continue };
 
-        if body.bytes.len().saturating_add(size) > rule.request_body_max_bytes as usize {
-            self.report_refused(shared, rule, &too_large(rule));
-            return Turn::Continue;
-        }
-        if !self.read_request_body(size).is_some_and(|piece| body.try_append(&piece)) {
-            shared.observations.count_lost(&shared.metrics, &rule.name);
-            return Turn::Continue;
-        }
-        if !end_of_stream {
-            self.state = StreamState::Observing { plan, body };
-            return Turn::Continue;
-        }
+        let request_bytes = body.bytes.len().saturating_add(size);
+        let transport = (!plan.would_pass).then(|| Transport::new(request_bytes as u64));
+        let request = if request_bytes > rule.request_body_max_bytes as usize {
+            if plan.would_pass {
+                return Turn::Continue;
+            }
+            take_answers(&mut self.questions, &mut plan, rule);
+            self.questions.clear();
+            Request::Described(Box::new(plan.observe_too_large(rule, &shared.secrets)))
+        } else {
+            if !self.read_request_body(size).is_some_and(|piece| body.try_append(&piece)) {
+                shared.observations.count_lost(&shared.metrics, &rule.name);
+                return Turn::Continue;
+            }
+            if !end_of_stream {
+                self.state = StreamState::Observing { plan, body };
+                return Turn::Continue;
+            }
 
-        let execution = shared.next_execution_id();
-        let request =
-            plan.observe(&shared.config, &shared.secrets, execution, &shared.gateway, &body.bytes);
-        let Some(request) = request else { return Turn::Continue };
+            take_answers(&mut self.questions, &mut plan, rule);
+            if self.questions.is_empty() {
+                let Some(request) = describe(&shared, *plan, &body) else { return Turn::Continue };
+                Request::Described(Box::new(request))
+            } else {
+                Request::Unnamed { plan, body }
+            }
+        };
 
         self.state = StreamState::Observed(Box::new(Observed {
             rule: index,
             request,
+            transport,
             began_us: self.host.unix_us(),
             responded_us: None,
             needs_body: false,
@@ -152,62 +198,24 @@ impl Stream {
         shared.observations.push_observed(&shared.metrics, now_us, observation);
     }
 
-    /// Classifies the response of a finished request in observe mode, and queues a report for the
-    /// server.
-    pub(super) fn report_observed(&self, shared: &Shared, observed: Observed) {
-        let Observed {
-            rule, request, began_us, responded_us, needs_body, mut headers, body, ..
-        } = observed;
-        let Some(rule) = shared.config.rules.get(rule) else { return };
+    /// Reads what Envoy knows about the ended request, and reports it as soon as its client has a
+    /// name.
+    pub(super) fn end_observation(&mut self, shared: &Shared, mut observed: Observed) {
+        let Some(rule) = shared.config.rules.get(observed.rule) else { return };
+        self.add_routing_headers(&mut observed.headers, rule);
 
-        self.add_routing_headers(&mut headers, rule);
-        let status = self.response_status();
-        // The service's own host names, with which a condition can compare a redirect's target.
-        let own_hosts = request.claim.as_ref().and_then(|claim| claim.subject.own_hosts.as_deref());
-        let raw_body = body.as_ref().map(|body| body.bytes.as_slice());
-        // Find the conditions in the rule's `outcomes` that fit the response.
-        let described =
-            rule.statuses.describe_at(own_hosts, status.unwrap_or(0), &headers, raw_body);
-
-        let body = decompress(body, &mut headers);
-        let has_body = body.is_some();
-
-        let began_at = StoreTime(began_us);
-        let ended_at = StoreTime(responded_us.unwrap_or_else(|| self.host.unix_us()));
-        let retry_after_us = retry_after_us(
-            status.unwrap_or(0),
-            &headers,
-            rule.retry.retry_after_max_s,
-            Some(ended_at),
-        );
-
-        let call = CallResult::Ended { status, headers, body: body.unwrap_or_default() };
-        let response = call
-            .facts_for(&request.delivery, request.has_payment)
-            .with_ending(call.rpc_ending(has_body));
-        let response = UpstreamResponse { described, ..response };
-
-        let mut cannot_tell = observe::cannot_tell(&response, ended_at.since(began_at), rule);
-        let lacks_needed_body = !has_body && (needs_body || condition_needs_body(&response));
-        if cannot_tell.is_none() && lacks_needed_body {
-            cannot_tell = Some(CannotTell::UnreadableBody);
+        let host = self.host.as_ref();
+        let ended_at = StoreTime(observed.responded_us.unwrap_or_else(|| host.unix_us()));
+        if let Some(transport) = &mut observed.transport
+            && observed.responded_us.is_none()
+        {
+            transport.note_headers(ended_at.since(StoreTime(observed.began_us)), false);
         }
 
-        let exchange = Exchange {
-            call: &call,
-            response,
-            rule,
-            retry_after_us,
-            began_at,
-            ended_at,
-            cannot_tell,
-        };
-        let observation = exchange.observation(request, &shared.secrets);
-        shared.observations.push_observed(
-            &shared.metrics,
-            self.monotonic_us(ended_at),
-            observation,
-        );
+        let questions = std::mem::take(&mut self.questions);
+        let ended =
+            EndedObservation { observed, status: self.response_status(), ended_at, questions };
+        Box::new(ended).report(shared, host);
     }
 
     /// Adds what only Envoy knows about a response to its `headers`: who has answered, and for
@@ -225,26 +233,9 @@ impl Stream {
             headers.push((HOST_HEADER.to_owned(), host));
         }
     }
-
-    /// Converts a time of day to this worker's monotonic clock.
-    fn monotonic_us(&self, at: StoreTime) -> u64 {
-        let age_us = self.host.unix_us().saturating_sub(at.0);
-        self.host.now_us().saturating_sub(age_us)
-    }
 }
 
-/// Decompresses a response's `body`, because in enforce mode the gateway would have asked for an
-/// uncompressed response. Removes all `Content-Encoding` headers, of which the last one counts.
-fn decompress(body: Option<BodyCopy>, headers: &mut Vec<(String, Vec<u8>)>) -> Option<Vec<u8>> {
-    let encodings = headers.extract_if(.., |(name, _)| name == "content-encoding");
-    let encoding = encodings.last().map(|(_, value)| value).unwrap_or_default();
-
-    let body = body?;
-    challenge::decoded(&body.bytes, &encoding)
-}
-
-/// Whether a condition in the rule's `outcomes` could not read the body, and the service has not
-/// named the outcome in a header (`word`) instead.
-fn condition_needs_body(response: &UpstreamResponse<'_>) -> bool {
-    response.described.is_unreadable() && response.word().is_none()
+fn describe(shared: &Shared, plan: Plan, body: &BodyCopy) -> Option<ObservedRequest> {
+    let execution = shared.next_execution_id();
+    plan.observe(&shared.config, &shared.secrets, execution, &shared.gateway, &body.bytes)
 }

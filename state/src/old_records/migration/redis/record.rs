@@ -41,6 +41,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
             fingerprint: Some(fingerprint),
             derived_key: text("derived_key")?.to_owned(),
             recipe: 0,
+            ..Candidate::default()
         }),
         terms: terms(words(text("terms")?, ' ')?),
         execution: hex::decode(execution)?,

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from pathlib import Path
 from string import Template
 from textwrap import indent
@@ -18,6 +19,8 @@ TO_PROXY = TO_SERVICE.replace("payments", "proxy")
 NO_LOGIN = "http_filters:\n"
 # The Envoy of the guides before it has Latchkey, and the credential of its client.
 API = (ROOT / "tests/pages/fixtures/api/envoy.yaml").read_text()
+# The filter that checks that credential.
+API_KEYS = re.compile(r" +- name: envoy.filters.http.api_key_auth\n.*?hide_credentials: true }\n", re.DOTALL)
 API_KEY = {"x-api-key": "test-credential-of-acme"}
 
 

@@ -37,9 +37,10 @@ class Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         headers = {name.lower(): value for name, value in self.headers.items()}
         request = Request(self.path, headers, body, self.client_address[1])
-        self.server.requests.append(request)
+        if self.path not in self.server.aside:
+            self.server.requests.append(request)
 
-        reply = self.server.respond(request)
+        reply = self.server.aside.get(self.path, self.server.respond)(request)
         if reply is None:
             self.close_connection = True
             return
@@ -62,10 +63,15 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Service(ThreadingHTTPServer):
-    """`respond` takes a `Request`, and returns a `Reply`, or None for a crash."""
+    """`respond` takes a `Request`, and returns a `Reply`, or None for a crash.
+
+    `aside` has such functions by path, for requests that do no work. These are not recorded.
+    """
+
+    request_queue_size = 128
 
     def __init__(self, respond=None):
         super().__init__(("127.0.0.1", 0), Handler)
-        self.respond, self.requests = respond or Reply(), []
+        self.respond, self.requests, self.aside = respond or Reply(), [], {}
         self.address = f"127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, daemon=True).start()

@@ -5,8 +5,11 @@
 //! done. This module covers what no record can show: Envoy's own retries, identical requests that
 //! share no key, and why enforce mode might have got another result.
 
+mod transport;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::transport::{Exceeded, Transport, written_rules};
 use crate::config::{Execute, Rule};
 use crate::http::classify::{self, Origin, Route, UpstreamResponse, is_ended_by_client};
 use crate::key::identity::{Identity, framed_digest};
