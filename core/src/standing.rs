@@ -344,6 +344,16 @@ impl Record {
         listed_attempts_until.max(lost_attempt_until)
     }
 
+    /// When the service has answered the latest attempt, or else is assumed to stop working on it.
+    #[must_use]
+    pub fn attempt_ended_by(&self) -> StoreTime {
+        if let Some(lost_at) = self.lease_until(StoreTime(0)) {
+            return lost_at.plus(SERVICE_WORKS_US);
+        }
+        let latest = self.attempts.get(self.fence);
+        latest.map_or(self.changed_at, |attempt| attempt.may_run_until().unwrap_or(attempt.at))
+    }
+
     /// Until when a retry would duplicate a timed-out upstream call whose response a gateway still
     /// waits for. `None` if there is no such call, or if an operator has released the key in spite
     /// of it.

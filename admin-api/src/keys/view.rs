@@ -274,6 +274,7 @@ impl<'a> View<'a> {
             last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
             mismatches: blocked.mismatches,
             differences: blocked.differences,
+            attempt_ended_by_us: record.attempt_ended_by().0,
             response: response(record),
             // The caller fills in the doubts and the proposal, which need further reads.
             doubts: latchkey_api::keys::doubts::KeyDoubts::default(),

@@ -11,7 +11,7 @@ use latchkey_core::doubt::{Evidence, NamedBy, TimeRange};
 use latchkey_core::fingerprint::MASK;
 use latchkey_core::request::find_key::may_be_altered;
 use latchkey_core::request::login::json_field;
-use latchkey_core::time::{MINUTE_US, SECOND_US, StoreTime};
+use latchkey_core::time::{SECOND_US, StoreTime};
 use serde_json::Value;
 
 use super::answer::printable;
@@ -19,11 +19,9 @@ use crate::http::client::PrivateAuthorities;
 use crate::time_text::rfc3339;
 use crate::webhooks::{Caller, Lookup, Slot, WebhookSecrets};
 
-/// A record that is further in the future shows a wrong clock or zone, so it may be an old one.
-const FUTURE_MAX_US: u64 = 5 * SECOND_US;
-
-/// A later record with the label may be the next instalment, made without a key.
-const DELAY_MAX_US: u64 = 15 * MINUTE_US;
+/// How far a service's clock may be ahead. A record from further in the future has a wrong zone or
+/// clock, so it may be an old one.
+const CLOCKS_DIFFER_US: u64 = 5 * SECOND_US;
 
 /// A greater Unix time counts milliseconds.
 const UNIX_SECONDS_MAX: f64 = 1e11;
@@ -39,6 +37,8 @@ pub struct Wanted<'a> {
     pub client: &'a str,
     /// When the key's last attempt began.
     pub began: StoreTime,
+    /// Until when the service may have worked on that attempt.
+    pub ended: StoreTime,
 }
 
 /// What a lookup has shown. Each text is for operators.
@@ -172,11 +172,12 @@ fn evidence_in(
     if created.latest < wanted.began {
         return Err(format!("The record was created at {at}, before the attempt began."));
     }
-    if created.earliest > now.plus(FUTURE_MAX_US) {
+    if created.earliest > now.plus(CLOCKS_DIFFER_US) {
         return Err(format!("The record's time is in the future: {at}."));
     }
-    if by_label && created.earliest > wanted.began.plus(DELAY_MAX_US) {
-        return Err(format!("The record was created at {at}, long after the attempt."));
+    // A later record with the label may be the next instalment, made without a key.
+    if by_label && created.earliest > wanted.ended.plus(CLOCKS_DIFFER_US) {
+        return Err(format!("The record was created at {at}, after the attempt had ended."));
     }
 
     for (path, expected) in &lookup.done {

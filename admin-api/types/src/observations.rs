@@ -93,8 +93,8 @@ pub struct EndpointOverLimit {
     pub request_id: String,
     /// What enforcing would do, with a sentence for each limit.
     pub effects: Vec<String>,
-    /// The JSON of a rule for this endpoint, which goes before its present rule. Empty if no rule
-    /// would do better.
+    /// The JSON of a rule for this endpoint, which goes before its present rule. Empty if we know
+    /// no better rule.
     pub rule_that_fits: String,
     /// How many requests there were.
     pub count: u64,

@@ -20,7 +20,7 @@ const CALL_BYTES_MAX: u64 = 32 * MIB;
 /// A response without a length counts as a stream if its pieces come over this much time.
 const STREAM_US: u64 = 2 * SECOND_US;
 
-/// A longer rule is not reported. The rule that fits then has only the changed fields.
+/// A longer rule is not reported, so no rule that fits is made of it.
 const WRITTEN_BYTES_MAX: usize = 4096;
 
 /// The sizes and times of an observed request. Times count from the end of the request.
@@ -47,6 +47,7 @@ pub struct Exceeded {
     /// Whether such a response would not even arrive.
     loses_response: bool,
     is_stream: bool,
+    lacks_stream_type: bool,
     duration_ms: u64,
     /// The rule's JSON.
     rule: String,
@@ -96,9 +97,13 @@ impl Transport {
         if stored_max > 0 && !rule.key.is_session {
             excess.response_bytes = above(self.response_bytes, stored_max);
         }
+        // Attached mode lets a response flow if it has a stream's type, or is not stored.
+        let has_trickled =
+            !self.has_length && self.end_us.saturating_sub(self.headers_us) >= STREAM_US;
+        excess.lacks_stream_type =
+            has_trickled && !self.has_stream_type && rule.response_buffer_bytes() > 0;
+        excess.is_stream = excess.lacks_stream_type;
         if let Execute::Detached { timeout_ms, .. } = rule.execute {
-            let has_trickled =
-                !self.has_length && self.end_us.saturating_sub(self.headers_us) >= STREAM_US;
             excess.is_stream = self.has_stream_type || has_trickled;
             excess.duration_ms = above(self.end_us / 1_000, timeout_ms);
             if self.response_bytes > CALL_BYTES_MAX {
@@ -110,7 +115,9 @@ impl Transport {
         if excess == Excess::default() {
             return None;
         }
-        if written.len() <= WRITTEN_BYTES_MAX {
+        // A condition on the body needs all of it, so no rule lets such a stream flow.
+        let is_held_anyway = excess.lacks_stream_type && rule.statuses.reads_bodies();
+        if written.len() <= WRITTEN_BYTES_MAX && !is_held_anyway {
             written.clone_into(&mut excess.rule);
         }
         Some(excess)
@@ -121,10 +128,25 @@ impl Transport {
 
 impl From<Excess> for Exceeded {
     fn from(excess: Excess) -> Self {
-        let Excess { request_bytes, response_bytes, loses_response, is_stream, duration_ms, rule } =
-            excess;
+        let Excess {
+            request_bytes,
+            response_bytes,
+            loses_response,
+            is_stream,
+            lacks_stream_type,
+            duration_ms,
+            rule,
+        } = excess;
         let rule = if rule.len() <= WRITTEN_BYTES_MAX { rule } else { String::new() };
-        Self { request_bytes, response_bytes, loses_response, is_stream, duration_ms, rule }
+        Self {
+            request_bytes,
+            response_bytes,
+            loses_response,
+            is_stream,
+            lacks_stream_type,
+            duration_ms,
+            rule,
+        }
     }
 }
 
@@ -137,6 +159,7 @@ impl Exceeded {
             response_bytes: self.response_bytes.max(later.response_bytes),
             loses_response: self.loses_response || later.loses_response,
             is_stream: self.is_stream || later.is_stream,
+            lacks_stream_type: self.lacks_stream_type || later.lacks_stream_type,
             duration_ms: self.duration_ms.max(later.duration_ms),
             rule: later.rule,
         }
@@ -165,6 +188,11 @@ impl Exceeded {
         if self.is_stream {
             effects.push("A stream would reach its client only at its end.".to_owned());
         }
+        if self.lacks_stream_type {
+            let cost = "It flows only under a rule that stores no body, so that retries get 409. \
+                        Change nothing if your clients read the whole response anyway.";
+            effects.push(cost.to_owned());
+        }
         if self.duration_ms > 0 {
             let seconds = self.duration_ms as f64 / 1_000.0;
             effects
@@ -174,11 +202,10 @@ impl Exceeded {
     }
 
     /// A copy of the rule under this `name`, with room for twice as much, and only for the paths of
-    /// `template`, of which `example` is one. `None` if no rule would do better.
+    /// `template`, of which `example` is one. `None` if we know no better rule.
     #[must_use]
     pub fn rule_that_fits(&self, name: &str, template: &str, example: &str) -> Option<Value> {
-        let written = serde_json::from_str(&self.rule).ok().filter(Value::is_object);
-        let mut rule = written.unwrap_or_else(|| json!({}));
+        let mut rule = serde_json::from_str(&self.rule).ok().filter(Value::is_object)?;
         let before = rule.clone();
 
         let doubled = |bytes: u64, most: u32| {
@@ -192,6 +219,10 @@ impl Exceeded {
         }
         if let Some(bytes) = doubled(self.response_bytes, RESPONSE_BODY_MAX_BYTES) {
             set(&mut rule, &["store", "response_body_max_bytes"], bytes.into());
+        }
+
+        if self.lacks_stream_type {
+            set(&mut rule, &["store", "response_body_max_bytes"], 0.into());
         }
 
         let is_too_slow = self.duration_ms > EXECUTE_TIMEOUT_MAX_MS.into();

@@ -264,6 +264,9 @@ pub struct Excess {
     /// The rule's JSON. Empty if it is too long.
     #[prost(string, tag = "6")]
     pub rule: ::prost::alloc::string::String,
+    /// Whether that stream has a type by which attached mode would not know it as one.
+    #[prost(bool, tag = "7")]
+    pub lacks_stream_type: bool,
 }
 /// The claim and the result that the gateway would have sent for an observe-mode request, had it enforced the rule.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -205,6 +205,8 @@ pub fn unreachable(again: RetryAfter) -> Problem {
 /// The service has not said who calls. `status` is that of its answer.
 #[must_use]
 pub fn login_unavailable(status: Option<u16>, backoff: Backoff) -> Problem {
+    // Envoy itself makes these statuses if the service does not answer.
+    let status = status.filter(|status| !matches!(status, 503 | 504));
     let answer =
         status.map_or("no answer that it can read".to_owned(), |it| format!("status {it}"));
     let detail = format!(

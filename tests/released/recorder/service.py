@@ -52,7 +52,7 @@ class Visit:
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
-    server: "Service"
+    server: Service
 
     def read_body(self) -> bytes:
         if "chunked" not in self.headers.get("transfer-encoding", ""):

@@ -118,6 +118,7 @@ async fn look_up(admin: &Arc<Admin>, key: &AskedKey<'_>, lookup: &Lookup, id: &s
         upstream_key: &record.candidate.derived_key,
         client: &record.subject.client,
         began: last_claim(record),
+        ended: record.attempt_ended_by(),
     };
     let found = lookup::find(&admin.webhooks, lookup, wanted, || admin.driver.moment().now).await;
 

@@ -241,7 +241,7 @@ async fn change_key(
     let change = prepare(admin, requester, target, what, Instant::now() + STORE_TIMEOUT).await?;
     let is_bulk = false;
     let mut results = commit(Arc::clone(admin), &actor, &reason, vec![change], is_bulk).await?;
-    Ok(results.pop().map_or(Next::AskAgain(String::new()), |operated| next_after(&operated)))
+    Ok(results.pop().map_or(Next::AskAgain(String::new()), |operated| next_after(&operated, key)))
 }
 
 /// What the history says about an answer that came after somebody else's decision. If the key is
@@ -270,7 +270,7 @@ async fn too_late(
 }
 
 /// What follows the answer, given the outcome of the change that it has caused.
-fn next_after(operated: &Operated) -> Next {
+fn next_after(operated: &Operated, key: &AskedKey<'_>) -> Next {
     match operated.outcome.or_unknown() {
         OperationOutcome::Resolved => Next::Nothing("The key is resolved.".to_owned()),
         OperationOutcome::Released => {
@@ -288,6 +288,10 @@ fn next_after(operated: &Operated) -> Next {
                 return Next::AskAgain(
                     "The store did not return the other keys with its label.".to_owned(),
                 );
+            }
+            if key.attempt.is_lookup {
+                let why = "The record may be the work of another key with this label.";
+                return Next::LeaveToPerson(why.to_owned());
             }
             Next::LeaveToPerson(format!(
                 "A doubt speaks against the answer. {}",

@@ -6,15 +6,15 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use jiff::Timestamp;
 use latchkey_api::questions::Answer;
-use latchkey_core::operation::{Claim, FilterEvent};
-use latchkey_core::record::{OnAmbiguous, State};
+use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent};
+use latchkey_core::record::{ExecutionId, OnAmbiguous, State};
 use serde_json::{Value, json};
 
 use super::{
     Service, another_server, ask, hold_claim, is_held, pass, questions, record, run, says,
 };
 use crate::tests::keys::approvals::{self, change, key};
-use crate::tests::world::{World, claim, defaults, identity, outcome};
+use crate::tests::world::{World, claim, defaults, fail, identity, outcome};
 use crate::{Asker, Lookup};
 
 fn by_label() -> Value {
@@ -160,10 +160,10 @@ async fn under_second_person_a_lookup_proposes_and_never_approves() {
 }
 
 #[tokio::test]
-async fn a_record_from_long_after_the_attempt_may_be_the_next_instalment() {
+async fn a_record_from_after_the_attempt_may_be_the_next_instalment() {
     let (world, mut asker, service) = start(by_label()).await;
     hold_claim(&world, labelled("a")).await;
-    pass(&world, 16 * 60).await;
+    pass(&world, 6).await;
     list(&service, &[payment(&world, 0)]);
     ask(&mut asker).await;
     assert_eq!(last_answer(&world).await, Answer::Unclear);
@@ -199,6 +199,21 @@ async fn a_lookup_takes_over_a_key_about_which_no_server_asks_any_more() {
         ask(&mut asker).await;
         assert_eq!((service.count(), is_held(&world, "a").await), (2, false));
     }
+}
+
+#[tokio::test]
+async fn only_the_latest_attempt_says_when_a_record_can_have_been_made() {
+    let (world, mut asker, service) = start(by_label()).await;
+    let ticket = run(&world, labelled("a")).await;
+    let lost = Fail { status: None, ..fail(&ticket, FailKind::Ambiguous) };
+    world.filter("a", FilterEvent::Fail(lost)).await;
+    pass(&world, 400).await;
+    assert_eq!(change(&world, "release", json!({})).await, "released");
+    hold_claim(&world, Claim { execution: ExecutionId([2; 16]), ..labelled("a") }).await;
+
+    list(&service, &[payment(&world, 0)]);
+    ask(&mut asker).await;
+    assert!(!is_held(&world, "a").await);
 }
 
 #[tokio::test]

@@ -65,6 +65,10 @@ pub struct KeyDetail {
     /// Empty if that is unknown.
     #[serde(default)]
     pub differences: Vec<String>,
+    /// When the service has answered the latest attempt, or else is assumed to stop working on it, in
+    /// µs since the Unix epoch.
+    #[serde(default)]
+    pub attempt_ended_by_us: u64,
     /// When the last rejected request came, in µs since the Unix epoch.
     #[serde(default)]
     pub last_rejected_at_us: Option<u64>,

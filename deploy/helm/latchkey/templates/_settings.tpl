@@ -144,10 +144,10 @@ config: *file
 
 {{- $asks := regexFindAll `\S+` (print (get $settings "ask") " " (get $settings "ask_trial")) -1 }}
 {{- $rules := list }}
-{{- range $asks }}
+{{- range concat $asks (regexFindAll `\S+` (print (get $settings "lookup")) -1) }}
   {{- $rule := first (splitList "=" .) }}
   {{- if or (has $rule $rules) (has "*" (splitList "/" $rule)) }}
-    {{- fail (printf "The rule %s is repeated or has a wildcard. Name each rule once in settings.ask and settings.ask_trial." $rule) }}
+    {{- fail (printf "The rule %s is repeated or has a wildcard. Name each rule once in settings.ask, settings.ask_trial and settings.lookup." $rule) }}
   {{- end }}
   {{- $rules = append $rules $rule }}
 {{- end }}

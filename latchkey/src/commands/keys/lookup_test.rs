@@ -43,13 +43,14 @@ pub(crate) fn run(arguments: &LookupTestArguments) -> Result<(), Failure> {
     let authorities = authorities.map_err(Failure::Usage)?.unwrap_or_default();
 
     let client = Client::new(&arguments.server)?;
-    let KeyDetail { summary: key, now_us, .. } =
+    let KeyDetail { summary: key, attempt_ended_by_us, now_us, .. } =
         find::detail(&client, &arguments.key, arguments.client.as_deref())?.body;
     let wanted = Wanted {
         label: &key.label,
         upstream_key: &key.upstream_key,
         client: &key.client,
         began: StoreTime(key.fence),
+        ended: StoreTime(attempt_ended_by_us),
     };
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

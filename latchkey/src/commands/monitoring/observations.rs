@@ -74,7 +74,9 @@ fn print_over_limit(found: &EndpointOverLimit) {
     )];
     lines.extend(effects.iter().map(|effect| format!("  {effect}")));
     if !rule_that_fits.is_empty() {
-        lines.push(format!("  Before you enforce, add this rule above the rule {rule}:"));
+        lines.push(format!(
+            "  Add this rule above the rule {rule}, and run `latchkey envoy-config --into` again:"
+        ));
         lines.push(format!("  {rule_that_fits}"));
     }
 

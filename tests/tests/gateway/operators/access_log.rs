@@ -137,7 +137,7 @@ async fn check_client_that_hung_up(act: &Act<'_>, mode: Mode) -> anyhow::Result<
     act.begun("gone", 1).await?;
     drop(first);
     // The client got no response. Attached executions have their number from the start.
-    let attempt = Some("1").filter(|_| mode == Mode::Attached);
+    let attempt = (mode == Mode::Attached).then_some("1");
     let fields = [PAYMENTS, None, attempt];
     let details = "downstream_remote_disconnect";
     is_logged(act, "gone", (0, details, fields)).await?;

@@ -1,12 +1,15 @@
 """What a 422 and observing say, as docs/keys.md and docs/observations.md promise it."""
 
 import json
+import threading
 import time
 import uuid
+from contextlib import closing
+from http.client import HTTPConnection
 
 from rig.case import Case
 from rig.envoy import API, API_KEY, NO_LOGIN
-from rig.programs import LATCHKEY, until
+from rig.programs import LATCHKEY, PATIENCE_S, until
 from rig.service import Reply
 from snippets import guide_rule
 
@@ -41,9 +44,16 @@ class Limits(Case):
     def answer(self, request):
         if request.path == "/slow":
             time.sleep(1.5)
+        if request.path == "/progress":
+            return Reply(200, self.pieces())
         if request.path == "/events":
             return Reply(200, b"data: 1\n\n", {"content-type": "text/event-stream"})
         return Reply(200, b"1" * (40 * MIB if request.path == "/export" else 1))
+
+    def pieces(self):
+        yield b"1"
+        self.between_pieces()
+        yield b"2"
 
     def send_all(self):
         bodies = {"export": "", "upload": "x" * 3 * MIB, "slow": "", "events": "", "plain": ""}
@@ -56,13 +66,15 @@ class Limits(Case):
         rule = guide_rule(name=name, execute={"timeout_ms": 1000})
         gateway = self.add_filter_to(API, rule | {"mode": "observe"}, state={"timeout_ms": 2500})
         self.send_all()
+        self.between_pieces = lambda: time.sleep(2.5)
+        self.runs(str(uuid.uuid4()), "", "/v1/progress", headers=API_KEY, reply=self.answer)
 
         def over_limits():
             found = [row for row in self.server.operate("observations")["over_limits"] if row["rule"] == name]
-            return len(found) >= 4 and found
+            return len(found) >= 5 and found
 
         found = until("all are listed", over_limits)
-        endpoints = [f"POST /v1/{name}" for name in ("export", "upload", "slow", "events")]
+        endpoints = [f"POST /v1/{name}" for name in ("export", "upload", "slow", "events", "progress")]
         self.assertCountEqual([row["endpoint"] for row in found if row["request_id"]], endpoints)
 
         rules = json.loads((gateway.folder / "rules.json").read_text())
@@ -71,3 +83,10 @@ class Limits(Case):
         gateway.run(LATCHKEY, "check", "rules.json")
         self.add_filter_to(API, rule, state=rules["state"], rules=[*fitting, rule])
         self.send_all()
+
+        has_begun = threading.Event()
+        self.addCleanup(has_begun.set)
+        self.between_pieces = has_begun.wait
+        with closing(HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)) as client:
+            client.request("POST", "/v1/progress", "", API_KEY | {"idempotency-key": str(uuid.uuid4())})
+            self.assertEqual(client.getresponse().read(1), b"1")

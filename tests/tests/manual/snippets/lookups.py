@@ -9,6 +9,7 @@ from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from http.client import HTTPException
+from typing import ClassVar
 
 from rig.case import Case
 from rig.client import call
@@ -39,7 +40,7 @@ class Application(Programs):
 
 class PocketBase(Application):
     path, label = "/api/collections/payouts/records", "reference"
-    client = {"path": "/api/collections/users/auth-refresh", "method": "POST", "field": "record.id"}
+    client: ClassVar = {"path": "/api/collections/users/auth-refresh", "method": "POST", "field": "record.id"}
     database, query = "data/data.db", "SELECT reference FROM payouts"
 
     def launch(self):
@@ -76,7 +77,7 @@ class Gitea(Application):
     """Its payments are issues."""
 
     path, label = "/api/v1/repos/alice/shop/issues", "title"
-    client = {"path": "/api/v1/user", "field": "id"}
+    client: ClassVar = {"path": "/api/v1/user", "field": "id"}
     database, query = "gitea.db", "SELECT name FROM issue"
 
     def launch(self):

@@ -230,6 +230,7 @@ fn Content(page: Page, identity: String) -> impl IntoView {
 fn without_frequent_changes(mut detail: KeyDetail) -> KeyDetail {
     detail.summary.lease_left_us = None;
     detail.summary.expires_at_us = 0;
+    detail.attempt_ended_by_us = 0;
     detail.rejected_retries = 0;
     detail.last_rejected_at_us = None;
     detail.mismatches = detail.mismatches.min(1);

@@ -8,7 +8,16 @@ import signal
 import threading
 import time
 
-from live_stage import ENVOY_FILE, Gateway, Site, clients, finish, is_paused, new_key, rules
+from live_stage import (
+    ENVOY_FILE,
+    Gateway,
+    Site,
+    clients,
+    finish,
+    is_paused,
+    new_key,
+    rules,
+)
 from stage import ENVIRONMENT, PATIENCE_S, until
 
 HTTP_2 = """\

@@ -5,6 +5,7 @@ import threading
 from contextlib import suppress
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import GeneratorType
 
 
 @dataclass
@@ -18,7 +19,7 @@ class Request:
 @dataclass
 class Reply:
     status: int = 201
-    body: dict | bytes = field(default_factory=dict)
+    body: dict | bytes | GeneratorType = field(default_factory=dict)
     headers: dict = field(default_factory=dict)
 
     def __call__(self, _request):
@@ -45,12 +46,24 @@ class Handler(BaseHTTPRequestHandler):
             self.close_connection = True
             return
 
+        if isinstance(reply.body, GeneratorType):
+            self.send_pieces(reply)
+            return
+
         text = reply.body if isinstance(reply.body, bytes) else json.dumps(reply.body).encode()
         self.send_response(reply.status)
         for name, value in {"content-type": "application/json", "content-length": len(text), **reply.headers}.items():
             self.send_header(name, value)
         self.end_headers()
         self.wfile.write(text)
+
+    def send_pieces(self, reply):
+        self.send_response(reply.status)
+        self.send_header("transfer-encoding", "chunked")
+        self.end_headers()
+        for piece in reply.body:
+            self.wfile.write(b"%x\r\n%s\r\n" % (len(piece), piece))
+        self.wfile.write(b"0\r\n\r\n")
 
     do_GET = do_PUT = do_DELETE = do_POST
 
