@@ -373,8 +373,7 @@ fn a_service_that_checks_logins_itself_is_led_to_its_field() {
     let add = "--into envoy.yaml --path /carts/{cart}/pay --once-per path:cart";
     for client in ["jwt-claim sub", "header authorization", "header x-client-id", "fixed shop"] {
         let notes = folder.run(&format!("{add} --client-{client}")).stderr;
-        let field = if client == "fixed shop" { "fingerprint.headers" } else { r#""path": "/me""# };
-        assert!(notes.contains(field), "{notes}");
+        assert!(notes.contains(r#""path": "/me""#), "{notes}");
         assert_eq!(notes.contains("a stranger who"), client == "fixed shop", "{notes}");
     }
     let add = format!("{add} --credential header:authorization --credential cookie:id --write");
