@@ -48,6 +48,7 @@ pub struct Exceeded {
     loses_response: bool,
     is_stream: bool,
     lacks_stream_type: bool,
+    rule_reads_body: bool,
     duration_ms: u64,
     /// The rule's JSON.
     rule: String,
@@ -115,9 +116,8 @@ impl Transport {
         if excess == Excess::default() {
             return None;
         }
-        // A condition on the body needs all of it, so no rule lets such a stream flow.
-        let is_held_anyway = excess.lacks_stream_type && rule.statuses.reads_bodies();
-        if written.len() <= WRITTEN_BYTES_MAX && !is_held_anyway {
+        excess.rule_reads_body = rule.statuses.reads_bodies();
+        if written.len() <= WRITTEN_BYTES_MAX {
             written.clone_into(&mut excess.rule);
         }
         Some(excess)
@@ -134,6 +134,7 @@ impl From<Excess> for Exceeded {
             loses_response,
             is_stream,
             lacks_stream_type,
+            rule_reads_body,
             duration_ms,
             rule,
         } = excess;
@@ -144,6 +145,7 @@ impl From<Excess> for Exceeded {
             loses_response,
             is_stream,
             lacks_stream_type,
+            rule_reads_body,
             duration_ms,
             rule,
         }
@@ -161,6 +163,7 @@ impl Exceeded {
             is_stream: self.is_stream || later.is_stream,
             lacks_stream_type: self.lacks_stream_type || later.lacks_stream_type,
             duration_ms: self.duration_ms.max(later.duration_ms),
+            rule_reads_body: later.rule_reads_body,
             rule: later.rule,
         }
     }
@@ -188,7 +191,9 @@ impl Exceeded {
         if self.is_stream {
             effects.push("A stream would reach its client only at its end.".to_owned());
         }
-        if self.lacks_stream_type {
+        if self.lacks_stream_type && self.rule_reads_body {
+            effects.push("The rule's `outcomes` need the response's whole body.".to_owned());
+        } else if self.lacks_stream_type {
             let cost = "It flows only under a rule that stores no body, so that retries get 409. \
                         Change nothing if your clients read the whole response anyway.";
             effects.push(cost.to_owned());
@@ -221,12 +226,13 @@ impl Exceeded {
             set(&mut rule, &["store", "response_body_max_bytes"], bytes.into());
         }
 
-        if self.lacks_stream_type {
+        let can_flow = self.is_stream && !(self.lacks_stream_type && self.rule_reads_body);
+        if can_flow && self.lacks_stream_type {
             set(&mut rule, &["store", "response_body_max_bytes"], 0.into());
         }
 
         let is_too_slow = self.duration_ms > EXECUTE_TIMEOUT_MAX_MS.into();
-        if self.is_stream || self.loses_response || is_too_slow {
+        if can_flow || self.loses_response || is_too_slow {
             set(&mut rule, &["execute"], json!({ "mode": "attached" }));
         } else if self.duration_ms > 0 {
             let timeout_ms =
@@ -324,6 +330,31 @@ mod tests {
                 Exceeded::from(excess).rule_that_fits("export", "/v1/{id}/export", "").unwrap();
             assert_eq!(seen.excess(&compiled(&fitting), ""), None, "{fitting}");
         }
+    }
+
+    #[test]
+    fn a_stream_changes_nothing_in_the_rule_that_fits_while_a_condition_reads_it() {
+        let outcomes = json!({ "declined": [{ "status": 200, "body:state": "Refused" }] });
+        let written = json!({ "paths": ["/"], "client": { "fixed": "a" }, "outcomes": outcomes });
+        let found = |seen: Transport| {
+            Exceeded::from(seen.excess(&compiled(&written), &written.to_string()).unwrap())
+        };
+        let (stream, upload) = (found(transport(0, 0, 0, 8)), found(transport(3, 0, 0, 0)));
+        assert!(stream.effects().concat().contains("whole body"));
+        assert_eq!(stream.rule_that_fits("a", "/", ""), None);
+
+        let fitting = upload.rule_that_fits("a", "/", "");
+        assert!(fitting.is_some());
+        assert_eq!(
+            upload.clone().merged_with(stream.clone()).rule_that_fits("a", "/", ""),
+            fitting
+        );
+        assert_eq!(stream.clone().merged_with(upload).rule_that_fits("a", "/", ""), fitting);
+
+        let edited = json!({ "paths": ["/"], "client": { "fixed": "a" } });
+        let excess = transport(0, 0, 0, 8).excess(&compiled(&edited), &edited.to_string());
+        let fitting = stream.merged_with(excess.unwrap().into()).rule_that_fits("a", "/", "");
+        assert_eq!(fitting.unwrap()["store"]["response_body_max_bytes"], 0);
     }
 
     #[test]

@@ -267,6 +267,9 @@ pub struct Excess {
     /// Whether that stream has a type by which attached mode would not know it as one.
     #[prost(bool, tag = "7")]
     pub lacks_stream_type: bool,
+    /// Whether the rule's `outcomes` read the response's body, which holds such a stream in any mode.
+    #[prost(bool, tag = "8")]
+    pub rule_reads_body: bool,
 }
 /// The claim and the result that the gateway would have sent for an observe-mode request, had it enforced the rule.
 #[derive(Clone, PartialEq, ::prost::Message)]
