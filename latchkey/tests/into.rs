@@ -378,7 +378,7 @@ fn a_service_that_checks_logins_itself_is_led_to_its_field() {
     }
     let add = format!("{add} --credential header:authorization --credential cookie:id --write");
     let notes = folder.succeed(&add).stderr;
-    assert!(!notes.contains("fingerprint.headers") && !notes.contains("a stranger who"), "{notes}");
+    assert!(!notes.contains(r#""path": "/me""#) && !notes.contains("a stranger who"), "{notes}");
     let text = folder.rules().replace(char::is_whitespace, "");
     assert!(text.contains(r#""headers":["authorization","cookie:id"]"#), "{text}");
     assert!(folder.succeed(&add).stderr.contains("up to date"));
