@@ -55,14 +55,25 @@ fn unpack(commit: &str) -> Outcome<PathBuf> {
 /// Returns the folder with the release's program, filter and packer.
 fn build(source: &Path) -> Outcome<PathBuf> {
     eprintln!("xtask: building the last release in {}", source.display());
+    let mut install = pinned("rustup", source);
+    install.args(["toolchain", "install", "--no-self-update", "--profile", "minimal"]);
+    command::run(&mut install, "install the last release's toolchain")?;
     // The file of a filter has no hash in its name, so a shared target folder would mix up both versions.
     let target = source.join("target");
     let arguments = ["build", "--locked", "--package", "latchkey", "--package", "latchkey-dist"];
-    let mut cargo = wasm::build(source, &arguments, &[]);
+    let mut cargo = pinned("cargo", source);
+    wasm::with_huge_pages(&mut cargo).args(arguments);
     cargo.env("CARGO_TARGET_DIR", &target).env_remove(version::VARIABLE);
     cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
     command::run(&mut cargo, "build the last release")?;
     let programs = target.join("debug");
     unpack_filter(&programs)?;
     Ok(programs)
+}
+
+/// A `program` of rustup with the toolchain that `source` pins. Today's compiler may refuse older code.
+fn pinned(program: &str, source: &Path) -> Command {
+    let mut command = Command::new(program);
+    command.current_dir(source).env_remove("RUSTUP_TOOLCHAIN").env_remove("CARGO");
+    command
 }
