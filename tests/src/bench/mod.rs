@@ -154,13 +154,15 @@ impl Case {
 /// When a stage does not start, or a response is wrong.
 pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Report> {
     // More rules and loads make an Envoy slower, so the deployments that are compared do not get them.
-    let mut others = [Proxy::Bare, Proxy::AtOnce, Proxy::Asking, Proxy::Listener, Proxy::Observed]
-        .map(Case::first)
-        .to_vec();
+    let mut others =
+        [Proxy::Bare, Proxy::AtOnce, Proxy::Listener, Proxy::Observed].map(Case::first).to_vec();
     if plan.peer {
         others.extend([Case::first(Proxy::Peer), Case::replayed(Proxy::Peer)]);
     }
-    let mut sites = vec![Site::start(deployments[0], others, plan.workers).await?];
+    let mut sites = vec![
+        Site::start(deployments[0], others, plan.workers).await?,
+        Site::start(deployments[0], vec![Case::first(Proxy::Asking)], plan.workers).await?,
+    ];
     for &deployment in deployments {
         let cases = vec![Case::first(Proxy::Direct), Case::replayed(Proxy::Direct)];
         sites.push(Site::start(deployment, cases, plan.workers).await?);
@@ -191,9 +193,8 @@ impl Proxy {
     /// Where requests go that take this way.
     const fn path(self) -> &'static str {
         match self {
-            Self::Bare | Self::Direct => "/direct",
+            Self::Bare | Self::Direct | Self::Asking => "/direct",
             Self::AtOnce => "/at-once",
-            Self::Asking => "/asking",
             Self::Observed => "/observed",
             Self::Listener => "/payments",
             Self::Peer => PEER_PATH,

@@ -17,13 +17,12 @@ pub(super) struct Site {
     cases: Vec<Case>,
 }
 
-/// Adds rules like `direct` for [`Proxy::AtOnce`], [`Proxy::Asking`] and [`Proxy::Observed`].
+/// Adds rules like `direct` for [`Proxy::AtOnce`] and [`Proxy::Observed`].
 fn add_rules(setup: &mut Setup) -> anyhow::Result<()> {
     let like_direct = setup.rule("direct").clone();
     let rules = setup.filter["rules"].as_array_mut().context("no rules")?;
     for (proxy, field, value) in [
         (Proxy::AtOnce, "store", json!({ "answer": "at_once" })),
-        (Proxy::Asking, "client", json!({ "path": "/me", "field": "id" })),
         (Proxy::Observed, "mode", json!("observe")),
     ] {
         let mut rule = like_direct.clone();
@@ -57,6 +56,9 @@ impl Site {
             }
             if once_per {
                 setup.rule("direct")["once_per"] = LABEL_HEADER.into();
+            }
+            if has(Proxy::Asking) {
+                setup.rule("direct")["client"] = json!({ "path": "/me", "field": "id" });
             }
             if has(Proxy::AtOnce) { add_rules(setup) } else { Ok(()) }
         };
