@@ -4,6 +4,7 @@ use latchkey_api::data_loss::{Acknowledge, StoreLoss, StoreStatus};
 use leptos::prelude::*;
 
 use super::App;
+use super::browser::send_once::send_once;
 use super::browser::{fetch, poll};
 use super::widgets::fields::ReasonField;
 use super::widgets::live::live;
@@ -53,11 +54,12 @@ fn AcknowledgeForm(
     until_us: u64,
 ) -> impl IntoView {
     let reason = RwSignal::new(String::new());
+    let busy = RwSignal::new(false);
     let last_failure = RwSignal::new(None);
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         let body = Acknowledge { until_us, reason: reason.get_untracked() };
-        leptos::task::spawn_local(async move {
+        send_once(busy, async move {
             match fetch::post("/store/acknowledge", &body).await {
                 Ok(StoreStatus { loss }) => app.loss.set(loss),
                 Err(failure) => drop(last_failure.try_set(Some(failure))),

@@ -110,6 +110,7 @@ pub fn start() {
         let app = App::new();
         browser::location::follow(app);
         browser::activity::follow();
+        browser::send_once::drop_repeats();
         app.load_user();
         set_interval(move || app.second.set(browser::dom::now_ms()), Duration::from_secs(1));
         browser::dom::remove_skeleton();

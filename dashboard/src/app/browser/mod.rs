@@ -7,3 +7,4 @@ pub(crate) mod dom;
 pub(crate) mod fetch;
 pub(crate) mod location;
 pub(crate) mod poll;
+pub(crate) mod send_once;

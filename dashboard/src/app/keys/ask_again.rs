@@ -6,6 +6,7 @@ use leptos::prelude::*;
 
 use crate::app::App;
 use crate::app::browser::fetch;
+use crate::app::browser::send_once::send_once;
 use crate::app::widgets::live::live;
 use crate::logic::actions::barred;
 
@@ -18,9 +19,10 @@ pub(crate) fn AskAgainButton(
     /// Names the keys when you click.
     identities: impl Fn() -> Vec<String> + 'static,
 ) -> impl IntoView {
+    let busy = RwSignal::new(false);
     let ask = move |_| {
         let identities = identities();
-        leptos::task::spawn_local(async move {
+        send_once(busy, async move {
             let text = match send(&identities).await {
                 Ok(asked) => asked.sentences().join(" "),
                 Err(failure) => {

@@ -16,6 +16,7 @@ use super::notices::ChangeFailureAlert;
 use crate::app::App;
 use crate::app::browser::fetch;
 use crate::app::browser::poll::Poll;
+use crate::app::browser::send_once::send_once;
 use crate::logic::failure::Failure;
 
 /// What you are asked to confirm.
@@ -110,11 +111,9 @@ fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl
         let question = confirming.question.get_value();
         let reason = reason.get_untracked();
 
-        busy.set(true);
-        leptos::task::spawn_local(async move {
+        send_once(busy, async move {
             let result = send(question, reason).await;
-            // `try_set` hands the value back if the signal was dropped with its page.
-            let is_page_open = busy.try_set(false).is_none();
+            let is_page_open = !busy.is_disposed();
             if is_page_open {
                 confirming.open.set(result.is_err());
                 failure.try_set(result.err());
@@ -142,7 +141,13 @@ fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl
             {needs_reason.then(|| view! { <ReasonField reason list_id="reasons" /> })}
             {live(move || failure.get().map(|failure| view! { <ChangeFailureAlert failure /> }))}
             <div class="buttons">
-                <button type="button" on:click=move |_| confirming.open.set(false)>"Cancel"</button>
+                <button
+                    type="button"
+                    disabled=move || busy.get()
+                    on:click=move |_| confirming.open.set(false)
+                >
+                    "Cancel"
+                </button>
                 <button type="submit" class=class disabled=is_disabled>{action}</button>
             </div>
         </form>

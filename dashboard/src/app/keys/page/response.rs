@@ -11,6 +11,7 @@ use leptos::prelude::*;
 use super::Page;
 use crate::app::App;
 use crate::app::browser::fetch;
+use crate::app::browser::send_once::send_once;
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::{FailureAlert, Loading};
 use crate::logic::failure::Failure;
@@ -82,10 +83,11 @@ fn ResponseContent(
     needs_key: bool,
 ) -> impl IntoView {
     let shown = RwSignal::new(Content::Closed);
+    let busy = RwSignal::new(false);
     let open = Callback::new(move |key: String| {
         let path = format!("/keys/{identity}/response");
-        shown.set(Content::Opening);
-        leptos::task::spawn_local(async move {
+        send_once(busy, async move {
+            shown.set(Content::Opening);
             let opened = fetch::post::<OpenedResponse>(&path, &OpenResponse { key }).await;
             shown.set(match opened {
                 Ok(opened) => Content::Open(opened),
