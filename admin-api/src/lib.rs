@@ -130,7 +130,7 @@ pub const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
 /// Why the server would leave the key to a person.
 pub fn check_done(result: &DoneResult) -> Result<(), String> {
     let response = result.content.as_ref().map(Content::as_supplied);
-    let outcome = keys::operations::supplied::outcome(result.status, response);
+    let outcome = keys::operations::supplied::harmless_outcome(result.status, response);
     outcome.map(drop).map_err(|error| error.detail)
 }
 

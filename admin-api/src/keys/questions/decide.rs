@@ -327,14 +327,14 @@ fn actor(key: &AskedKey<'_>, question_id: &str) -> Actor {
     actor
 }
 
-/// The outcome to store for the service's response, or why that response is invalid. It meets the
-/// same checks as a response that an operator supplies.
+/// The outcome to store for the service's response, or why that response is invalid. It must be
+/// as harmless as a response that an operator supplies.
 fn outcome(
     DoneResult { status, content, .. }: DoneResult,
     record: &Record,
 ) -> Result<Outcome, String> {
     let Some(content) = content else {
-        return supplied::outcome(status, None).map_err(|error| error.detail);
+        return supplied::harmless_outcome(status, None).map_err(|error| error.detail);
     };
     if record.terms.second_person && std::str::from_utf8(&content.body).is_err() {
         return Err(
@@ -342,7 +342,7 @@ fn outcome(
         );
     }
 
-    let checked = supplied::outcome(status, Some(content.as_supplied()));
+    let checked = supplied::harmless_outcome(status, Some(content.as_supplied()));
     let mut outcome = checked.map_err(|error| error.detail)?;
     // The checks take only text, so `as_supplied` gave them a stand-in for a binary body. Put the
     // real bytes back.

@@ -8,7 +8,6 @@ use std::collections::HashMap;
 
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use crate::keys::operations::supplied;
@@ -28,7 +27,6 @@ pub(crate) struct ResponseTemplate {
     body: Option<Template>,
     /// One for each slot of the body.
     escapes: Vec<Escape>,
-    is_json: bool,
 }
 
 /// How a cell gets into the body.
@@ -50,9 +48,6 @@ impl ResponseTemplate {
         response: Option<&SuppliedResponse>,
         table: &Table,
     ) -> Result<Self, String> {
-        // Only a check, as for a response that an operator enters for one key.
-        supplied::outcome(status, response.cloned()).map_err(|error| error.detail)?;
-
         let lines = response.map_or(&[][..], |response| &response.headers);
         let mut headers = Vec::with_capacity(lines.len());
         for line in lines {
@@ -71,11 +66,14 @@ impl ResponseTemplate {
 
         // Check the template before any line is read. `1` is valid within quotes and outside of
         // them, so it stands for each cell.
-        if is_json && let Some(body) = &body {
+        let sample = body.as_ref().map(|body| {
             let texts = body.slots.iter().map(|(before, _)| before.as_str());
-            check_json(&texts.chain([body.end.as_str()]).collect::<Vec<_>>().join("1"))?;
-        }
-        Ok(Self { status, headers, body, escapes, is_json })
+            let body = texts.chain([body.end.as_str()]).collect::<Vec<_>>().join("1");
+            SuppliedResponse { headers: lines.to_vec(), body }
+        });
+        supplied::outcome(status, sample).map_err(|error| error.detail)?;
+
+        Ok(Self { status, headers, body, escapes })
     }
 
     /// The response for `line`. Fails if its cells make the response invalid.
@@ -84,9 +82,6 @@ impl ResponseTemplate {
             return Ok(Paid { status: self.status, response: None });
         };
         let body = body.fill_with(line, |index, cell| self.escapes[index].write(cell))?;
-        if self.is_json {
-            check_json(&body)?;
-        }
 
         let mut headers = Vec::with_capacity(self.headers.len());
         for (name, value) in &self.headers {
@@ -124,12 +119,6 @@ fn json_escapes(body: &Template, table: &Table) -> Vec<Escape> {
         }
     }
     escapes
-}
-
-fn check_json(body: &str) -> Result<(), String> {
-    serde_json::from_str::<IgnoredAny>(body).map(drop).map_err(|why| {
-        format!("The response is invalid JSON: {why}. Write it like {{\"id\": \"{{column}}\"}}.")
-    })
 }
 
 impl Escape {

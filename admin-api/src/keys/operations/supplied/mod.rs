@@ -13,6 +13,7 @@ use crate::http::problem::{ApiError, ApiResult};
 use headers::{check, media_type};
 
 mod headers;
+mod usable;
 
 /// The longest body that an operator supplies, in bytes: as much as rules store by default.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -26,6 +27,18 @@ const POLICY: &str = "content-security-policy";
 /// The outcome that an operator supplies. Without a response it is a tombstone, which has only the
 /// status.
 pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiResult<Outcome> {
+    let usable = response.as_ref().map_or(Ok(()), |response| usable::check(status, response));
+    let outcome = harmless_outcome(status, response)?;
+    usable.map_err(ApiError::unprocessable)?;
+    Ok(outcome)
+}
+
+/// Like [`outcome`], but only refuses what could harm a client. That is enough for a response from
+/// the service itself, which decides what its clients get.
+pub(crate) fn harmless_outcome(
+    status: u16,
+    response: Option<SuppliedResponse>,
+) -> ApiResult<Outcome> {
     let invalid = |why: String| Err(ApiError::unprocessable(why));
     if !(200..=599).contains(&status) {
         return invalid(format!("status: {status} is not from 200 to 599."));

@@ -6,12 +6,16 @@ use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::operations::SuppliedResponse;
 use leptos::prelude::*;
 
+use crate::app::widgets::live::live;
+
 /// What is in the fields.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Supplied {
     status: RwSignal<String>,
     /// Whether there is a response to replay.
     replays: RwSignal<bool>,
+    /// Where a redirect leads.
+    location: RwSignal<String>,
     content_type: RwSignal<String>,
     body: RwSignal<String>,
 }
@@ -28,6 +32,7 @@ impl Supplied {
     pub(crate) fn reset(self, status: &str) {
         self.status.set(status.to_owned());
         self.replays.set(false);
+        self.location.set(String::new());
         self.content_type.set("application/json".to_owned());
         self.body.set(String::new());
     }
@@ -37,6 +42,10 @@ impl Supplied {
         self.status
             .with(|text| text.trim().parse().ok())
             .filter(|status| (200..600).contains(status))
+    }
+
+    fn is_redirect(self) -> bool {
+        self.number().is_some_and(|status| (300..400).contains(&status))
     }
 
     /// Whether the fields can be sent. Clients fail to parse an empty body that has a content type.
@@ -60,6 +69,10 @@ impl Supplied {
         let content_type = self.content_type.get_untracked().trim().to_owned();
         if !content_type.is_empty() {
             headers.push(HeaderLine { name: "content-type".to_owned(), value: content_type });
+        }
+        let location = self.location.get_untracked().trim().to_owned();
+        if untrack(|| self.is_redirect()) && !location.is_empty() {
+            headers.push(HeaderLine { name: "location".to_owned(), value: location });
         }
 
         (status, Some(SuppliedResponse { headers, body: self.body.get_untracked() }))
@@ -94,9 +107,25 @@ pub(crate) fn ResultFields(
     };
     let without_body = "Retries get 409, which says that the request has ended with this status. \
                         Webhooks get the status itself.";
+    let location = move || {
+        supplied.is_redirect().then(|| {
+            view! {
+                <label class="field wide">
+                    <span>"Location, such as /orders/17"</span>
+                    <input
+                        type="text"
+                        name="location"
+                        autocomplete="off"
+                        bind:value=supplied.location
+                    />
+                </label>
+            }
+        })
+    };
     let body = move || {
         supplied.replays.get().then(|| {
             view! {
+                {live(location)}
                 <label class="field wide">
                     <span>"Content type"</span>
                     <input type="text" autocomplete="off" bind:value=supplied.content_type />
