@@ -167,9 +167,18 @@ pub(crate) async fn recent_keys(admin: &Arc<Admin>) -> ApiResult<Arc<OpenKeys>> 
     read.unwrap_or_else(|error| Err(StoreError::Down(error.to_string()).into()))
 }
 
-/// How many keys are open now, or were a moment ago.
+/// How many keys are open now, or were a moment ago. Only the count of waiting keys can be older
+/// than a list that this server has returned.
 pub(crate) async fn count_open_keys(admin: &Arc<Admin>, scope: &Scope) -> ApiResult<Open> {
-    Ok(recent_keys(admin).await?.counted(scope))
+    let recent = recent_keys(admin).await?;
+    let open = recent.counted(scope);
+
+    let reads_of_lists = [&admin.open_keys.skipped, &admin.open_keys.some];
+    let newer_reads = reads_of_lists.map(|read| read.get(|last| last.began > recent.began));
+    let Some(newest) = newer_reads.into_iter().flatten().max_by_key(|read| read.began) else {
+        return Ok(open);
+    };
+    Ok(Open { retryable: open.retryable, more: open.more, ..newest.counted(scope) })
 }
 
 /// Reads the keys, unless the last read is still usable.

@@ -88,7 +88,7 @@ pub(crate) async fn sign_in(
     let proof = Proof::Token(token.info.id.clone());
     let actor = Actor::from(token).at(&visitor);
     let cookie = begin(&admin, &visitor, &actor, proof, LIFE, "with a token").await?;
-    Ok((AppendHeaders([(SET_COOKIE, cookie)]), Json(me_of(&admin, actor))).into_response())
+    Ok((AppendHeaders([(SET_COOKIE, cookie)]), Json(me_of(&admin, actor).await)).into_response())
 }
 
 /// Sign out
@@ -151,12 +151,23 @@ pub(crate) async fn login(
     responses((status = 200, body = Me), ApiError),
 )]
 pub(crate) async fn me(State(admin): State<Arc<Admin>>, Viewer(actor): Viewer) -> Json<Me> {
-    Json(me_of(&admin, actor))
+    Json(me_of(&admin, actor).await)
 }
 
-fn me_of(admin: &Admin, actor: Actor) -> Me {
+/// A recorded result is encrypted, even if it is only a status.
+async fn why_cannot_resolve(admin: &Admin, actor: &Actor) -> Option<String> {
+    if !admin.settings.secrets.signer().await.has_secret() {
+        let why = "This server does not have the gateways' secret, so it cannot record a result. \
+                   Set LATCHKEY_SECRET or secret_file.";
+        return Some(why.to_owned());
+    }
+    actor.check_signed().err().map(|error| error.detail)
+}
+
+async fn me_of(admin: &Admin, actor: Actor) -> Me {
     Me {
         role: actor.role(),
+        cannot_resolve_because: why_cannot_resolve(admin, &actor).await,
         may_see_bodies: actor.may_see_bodies(),
         namespaces: actor.sees().list(),
         actor: actor.name,

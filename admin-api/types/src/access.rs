@@ -32,6 +32,9 @@ pub struct Me {
     pub namespaces: Vec<String>,
     /// Whether this server rejects all changes.
     pub read_only: bool,
+    /// Why you cannot resolve keys, whatever your role: the server or your token lacks the gateways' secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cannot_resolve_because: Option<String>,
     /// The name of this deployment, for example "production". Empty if it has none.
     pub environment: String,
     /// The server's version.

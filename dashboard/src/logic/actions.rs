@@ -34,19 +34,26 @@ impl Task {
 
     /// The keys of a `selection` that the dialog sends. `force` includes running keys.
     ///
-    /// A release leaves out the keys that must wait. If their wait ended while the dialog was open,
-    /// the server would release more keys than the button has named. It also leaves out those that
-    /// [`stand_apart`].
+    /// A release leaves out the keys whose wait lasts beyond `waits_ended_by_us`. If their wait
+    /// ended unseen, the server would release more keys than the button has named. It also leaves
+    /// out those that [`stand_apart`].
     #[must_use]
-    pub fn keys_to_send(self, selection: &[KeySummary], force: bool) -> Vec<&KeySummary> {
+    pub fn keys_to_send(
+        self,
+        selection: &[KeySummary],
+        force: bool,
+        waits_ended_by_us: u64,
+    ) -> Vec<&KeySummary> {
         if self != Self::Decide(KeyAction::Release) {
             return selection.iter().collect();
         }
 
-        let is_forced = |key: &KeySummary| force && key.may_run_until_us.is_none();
+        let is_ready = |key: &&KeySummary| {
+            has_waited(key, waits_ended_by_us) && (force || key.state != KeyState::InProgress)
+        };
         let are_some_apart = stand_apart(selection) > 0;
         let others = selection.iter().filter(|key| !(are_some_apart && key.earlier_unknown));
-        others.filter(|key| !key.must_wait() || is_forced(key)).collect()
+        others.filter(is_ready).collect()
     }
 
     /// The button that sends `count` keys of a selection. It says "up to" for a decision, because
@@ -60,6 +67,12 @@ impl Task {
             Self::Keep => self.phrase(Some(&keys)),
         }
     }
+}
+
+/// Whether the time for which the service may still work on `key` is over at `at_us`.
+#[must_use]
+pub fn has_waited(key: &KeySummary, at_us: u64) -> bool {
+    key.may_run_until_us.is_none_or(|until_us| until_us <= at_us)
 }
 
 /// How many keys of a `selection` have an earlier attempt that may have gone through, while the
@@ -135,12 +148,19 @@ pub fn barred(me: &Me) -> Option<String> {
     }
 }
 
+/// Why `me` can't do `action` to any key, if so.
+#[must_use]
+pub fn barred_from(action: KeyAction, me: &Me) -> Option<String> {
+    let lacks_secret = me.cannot_resolve_because.clone().filter(|_| action == KeyAction::Resolve);
+    barred(me).or(lacks_secret)
+}
+
 /// Why `me` can't do `action` to a key in this state, if so.
 #[must_use]
 pub fn hindrance(action: KeyAction, state: impl Into<Open<KeyState>>, me: &Me) -> Option<String> {
     match action.effect(state) {
         Effect::Impossible(why) => Some(why.to_owned()),
-        Effect::Does(_) | Effect::DoesByForce(_) => barred(me),
+        Effect::Does(_) | Effect::DoesByForce(_) => barred_from(action, me),
     }
 }
 
@@ -156,6 +176,7 @@ mod tests {
             role,
             may_see_bodies: false,
             read_only,
+            cannot_resolve_because: None,
             environment: String::new(),
             version: String::new(),
             links: Vec::new(),
@@ -170,13 +191,14 @@ mod tests {
             key("running", KeyState::InProgress),
         ];
         let sent = |task: Task, force| -> Vec<_> {
-            task.keys_to_send(&selection, force).iter().map(|key| key.identity.clone()).collect()
+            task.keys_to_send(&selection, force, 6).iter().map(|key| key.identity.clone()).collect()
         };
 
         let release = Task::Decide(KeyAction::Release);
         assert_eq!(sent(release, false), ["ready"]);
         assert_eq!(sent(release, true), ["ready", "running"]);
         assert_eq!(sent(Task::Keep, false).len(), 3);
+        assert_eq!(release.keys_to_send(&selection, false, 7), [&selection[0], &selection[1]]);
         assert_eq!(release.selection_button(163), "Release up to 163 keys");
     }
 
@@ -186,8 +208,8 @@ mod tests {
         let release = Task::Decide(KeyAction::Release);
 
         let mixed = [twice.clone(), key("once", KeyState::Held)];
-        assert_eq!(release.keys_to_send(&mixed, true), [&mixed[1]]);
-        assert_eq!(release.keys_to_send(&[twice.clone(), twice], false).len(), 2);
+        assert_eq!(release.keys_to_send(&mixed, true, 0), [&mixed[1]]);
+        assert_eq!(release.keys_to_send(&[twice.clone(), twice], false, 0).len(), 2);
     }
 
     #[test]

@@ -72,6 +72,10 @@ impl Failure {
     pub fn title(&self) -> String {
         match self {
             Self::Unreachable => "Can't reach the Latchkey server".to_owned(),
+            // The API's title is about a request's body, and you have filled in a form.
+            Self::Problem(problem) if problem.status == Code::Unprocessable.status() => {
+                "Not accepted".to_owned()
+            }
             Self::Problem(problem) => problem.title.clone(),
             Self::Foreign(status) => format!("Unexpected response with status {status}"),
         }

@@ -196,7 +196,11 @@ async fn a_key_is_resolved_with_a_response_or_without_one() {
 async fn a_server_without_the_gateways_secret_resolves_nothing() {
     let other = GatewaySecrets::Text("not-the-gateways-secret".to_owned());
     for secrets in [GatewaySecrets::None, other] {
+        let has_none = matches!(secrets, GatewaySecrets::None);
         let world = World::start_with(AdminSettings { secrets, ..defaults() }).await;
+        let me = world.get("/me").await;
+        let why = me["cannot_resolve_because"].as_str().unwrap_or_default();
+        assert_eq!(why.starts_with("This server does not have"), has_none, "{me}");
         world.hold("a").await;
         let seen = world.seen("a").await;
         let body = json!({ "seen": seen, "reason": "a test", "status": 201 });
@@ -239,6 +243,7 @@ async fn an_invalid_response_is_rejected_and_changes_nothing() {
         json!({ "response": { "headers": [{ "name": "content-length", "value": "1" }] } }),
         json!({ "response": { "headers": [{ "name": "etag", "value": "1\r\nx-b: 2" }] } }),
         json!({ "response": { "body": "a".repeat((1 << 20) + 1) } }),
+        json!({ "status": 303, "response": { "body": "paid" } }),
     ];
     for change in wrong {
         let mut body = json!({ "seen": seen, "reason": "a test", "status": 201 });

@@ -144,6 +144,19 @@ pub(crate) fn focus_page() {
     }
 }
 
+/// Moves the focus from a control to the table or page around it, without scrolling.
+pub(crate) fn focus_region() {
+    let parent = focused().and_then(|control| control.parent_element());
+    let Some(region) = parent.and_then(|parent| parent.closest("[tabindex]").ok().flatten()) else {
+        return;
+    };
+
+    let left = window().scroll_x().unwrap_or_default();
+    let top = window().scroll_y().unwrap_or_default();
+    focus_on(region);
+    window().scroll_to_with_x_and_y(left, top);
+}
+
 /// Where the focus is.
 pub(crate) fn focused() -> Option<Element> {
     document().active_element()

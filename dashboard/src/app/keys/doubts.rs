@@ -36,7 +36,7 @@ pub(crate) fn of_key<'a>(
 
 /// The sentence of `doubt`. "Still working" ends by itself at `may_run_until_us`, so until then it
 /// says how long to wait.
-pub(crate) fn fact(app: App, doubt: &Doubt, may_run_until_us: Option<u64>) -> AnyView {
+fn fact(app: App, doubt: &Doubt, may_run_until_us: Option<u64>) -> AnyView {
     let fact = with_local_times(&doubt.fact);
     let until_us = match may_run_until_us {
         Some(until_us) if doubt.kind == DoubtKind::StillWorking => until_us,

@@ -1,4 +1,8 @@
-//! Modal dialogs. They hold the focus while they are open, and restore it when they close.
+//! Modal dialogs. They hold the focus while they are open.
+//!
+//! A dialog that has sent nothing gives the focus back to the button that opened it. After a
+//! change, that button's row may leave its list, and the button is then reused for the next record.
+//! So the focus goes to the list itself.
 
 use leptos::html;
 use leptos::prelude::*;
@@ -13,7 +17,7 @@ use crate::app::browser::dom;
 pub(crate) fn Dialog(
     /// Set it to open or close the dialog. The dialog clears it when the user closes it.
     open: RwSignal<bool>,
-    /// While it is true, neither the Esc key nor a click outside closes the dialog.
+    /// Whether a request is under way. Then neither Esc nor a click outside closes the dialog.
     #[prop(optional)]
     busy: RwSignal<bool>,
     /// If a signal that it reads changes, the children are drawn again too.
@@ -23,9 +27,19 @@ pub(crate) fn Dialog(
     children: ChildrenFn,
 ) -> impl IntoView {
     let node = NodeRef::<html::Dialog>::new();
+    let has_sent = StoredValue::new(false);
+    Effect::new(move |_| {
+        if busy.get() {
+            has_sent.set_value(true);
+        }
+    });
     Effect::new(move |_| {
         if let (false, Some(element)) = (open.get(), node.get()) {
             element.close();
+            if has_sent.get_value() {
+                dom::focus_region();
+            }
+            has_sent.set_value(false);
         }
     });
 
@@ -34,11 +48,22 @@ pub(crate) fn Dialog(
             event.prevent_default();
         }
     };
+
+    // A drag from a field to the outside, as when you select text, also ends with a click on the
+    // dialog element. And the second click of a double click on the opening button lands outside.
+    let is_click_outside = StoredValue::new(false);
+    let on_mousedown = move |event: web_sys::MouseEvent| {
+        is_click_outside.set_value(is_outside(&event) && event.detail() <= 1);
+    };
+    let on_mouseup = move |event: web_sys::MouseEvent| {
+        is_click_outside.set_value(is_click_outside.get_value() && is_outside(&event));
+    };
     let on_click = move |event: web_sys::MouseEvent| {
-        if is_outside(&event) && !busy.get_untracked() {
+        if is_click_outside.get_value() && is_outside(&event) && !busy.get_untracked() {
             open.set(false);
         }
     };
+
     let on_close = move |_| {
         // The event may arrive after the dialog was opened again.
         if node.get_untracked().is_some_and(|element| element.open()) {
@@ -72,6 +97,8 @@ pub(crate) fn Dialog(
             aria-labelledby="dialog-title"
             on:close=on_close
             on:cancel=on_cancel
+            on:mousedown=on_mousedown
+            on:mouseup=on_mouseup
             on:click=on_click
         >
             {live(body)}
@@ -79,7 +106,7 @@ pub(crate) fn Dialog(
     }
 }
 
-/// A click on the dialog element itself is a click outside of its content.
+/// An event on the dialog element itself is outside of its content.
 fn is_outside(event: &web_sys::MouseEvent) -> bool {
     let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
     target.is_some_and(|element| element.tag_name() == "DIALOG")

@@ -12,13 +12,15 @@ use leptos::prelude::*;
 use super::overrides::OverrideFields;
 use super::preview::{ForceCheckbox, LeftOut, SelectedGroups};
 use super::supplied::ResultFields;
+use super::waits::EndedWaits;
 use super::{keep, preview, send};
 use crate::app::App;
 use crate::app::widgets::fields;
 use crate::app::widgets::fields::ReasonField;
 use crate::app::widgets::live::live;
-use crate::app::widgets::notices::ChangeFailureAlert;
-use crate::logic::actions::{Task, may_run_twice};
+use crate::app::widgets::notices::{ChangeFailureAlert, Notice};
+use crate::logic::actions::{Task, barred_from, may_run_twice};
+use crate::logic::words::Tone;
 
 /// The form for the keys that the dialog was opened for.
 #[component]
@@ -61,7 +63,18 @@ pub(super) fn ActionForm(
         }
     };
 
-    let is_disabled = move || acting.busy.get() || to_send.get() == 0 || !acting.is_complete();
+    // You get here to read a proposal, even if you cannot approve it.
+    let why_barred = match task {
+        Task::Decide(action) => app.me().and_then(|me| barred_from(action, &me)),
+        Task::Keep => None,
+    };
+    let is_barred = why_barred.is_some();
+    let barred = why_barred.map(
+        |detail| view! { <Notice tone=Tone::Bad title="You can't make this change" detail /> },
+    );
+
+    let is_disabled =
+        move || is_barred || acting.busy.get() || to_send.get() == 0 || !acting.is_complete();
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         if !untrack(is_disabled) {
@@ -74,9 +87,11 @@ pub(super) fn ActionForm(
 
     view! {
         <form on:submit=on_submit>
+            {barred}
             {shows_groups.then(|| view! { <SelectedGroups app /> })}
             {fields}
             <LeftOut app to_send />
+            <EndedWaits app to_send />
             <ReasonField reason=acting.reason list_id="reasons" suggestions />
             {force}
             {live(alert)}

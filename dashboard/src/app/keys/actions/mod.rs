@@ -15,15 +15,17 @@ mod overrides;
 mod preview;
 mod send;
 mod supplied;
+mod waits;
 
 use latchkey_api::keys::actions::KeyAction;
-use latchkey_api::keys::operations::{Operated, Proposal, Selected};
+use latchkey_api::keys::operations::{Operated, OperationOutcome, Proposal, Selected};
 use latchkey_api::keys::retention::KEEP_DAYS_DEFAULT;
 use latchkey_api::keys::{KeyDetail, KeySummary};
 use leptos::prelude::*;
 
 use crate::app::App;
 use crate::app::browser::fetch;
+use crate::app::browser::poll::on_change;
 use crate::app::widgets::dialog::Dialog;
 use crate::app::widgets::fields;
 use crate::app::widgets::live::live;
@@ -31,6 +33,7 @@ use crate::logic::actions::Task;
 use crate::logic::failure::Failure;
 use crate::logic::keys::doubts::Overrides;
 use crate::logic::keys::remedies::Remedy;
+use crate::logic::route::Route;
 use ended::DialogResults;
 pub(crate) use ended::ResultCard;
 use form::ActionForm;
@@ -55,6 +58,8 @@ pub(crate) struct Acting {
     reason: RwSignal<String>,
     /// Whether to change keys whose request is still running, too.
     force: RwSignal<bool>,
+    /// A release has the keys whose wait had ended by this time, in µs on the store's clock.
+    waits_ended_by_us: RwSignal<u64>,
     /// The status and the response that a resolve records.
     supplied: Supplied,
     /// For how many days to keep the keys.
@@ -84,6 +89,7 @@ impl Acting {
             busy: RwSignal::new(false),
             reason: RwSignal::default(),
             force: RwSignal::default(),
+            waits_ended_by_us: RwSignal::default(),
             supplied: Supplied::new("200"),
             days: RwSignal::default(),
             overrides: RwSignal::default(),
@@ -138,6 +144,10 @@ impl Acting {
             self.proposal.set(None);
             self.task.set(Task::Decide(KeyAction::Resolve));
         }
+        self.reload_doubts();
+    }
+
+    fn reload_doubts(self) {
         self.overrides.update(Overrides::forget_late);
         self.load_doubts();
     }
@@ -197,7 +207,8 @@ impl Acting {
             if let [key] = keys.as_slice() {
                 return vec![Selected::of(key)];
             }
-            let to_send = self.task.get().keys_to_send(keys, self.force.get());
+            let to_send =
+                self.task.get().keys_to_send(keys, self.force.get(), self.waits_ended_by_us.get());
             to_send.into_iter().map(Selected::of).collect()
         })
     }
@@ -262,10 +273,23 @@ impl Acting {
 #[component]
 pub(crate) fn ActionDialog(app: App) -> impl IntoView {
     let acting = app.acting;
+    on_change(move || acting.open.get(), move || leave_deleted_key(app));
+
     view! {
         <Dialog open=acting.open busy=acting.busy title=move || acting.title()>
             <Content app />
         </Dialog>
+    }
+}
+
+/// Goes to the list of keys if the dialog has deleted the key whose page is open.
+fn leave_deleted_key(app: App) {
+    let Route::Key(identity) = app.location.get_untracked().route else { return };
+    let has_deleted_key = |result: &Operated| {
+        result.identity == identity && result.outcome == OperationOutcome::Forgotten
+    };
+    if app.acting.results.with_untracked(|results| results.iter().any(has_deleted_key)) {
+        app.go(&Route::InFlight, "");
     }
 }
 

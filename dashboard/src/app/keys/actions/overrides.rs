@@ -1,13 +1,15 @@
 //! Checkboxes in the dialog that changes one key. Each shows a doubt: the server's warning that the
 //! change may be unsafe. The operator must tick each doubt to override it.
 
-use latchkey_api::keys::doubts::Doubt;
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use leptos::prelude::*;
 
 use crate::app::App;
-use crate::app::keys::doubts::{fact, other_key_link};
+use crate::app::keys::doubts::other_key_link;
 use crate::app::widgets::live::live;
-use crate::logic::actions::barred;
+use crate::app::widgets::times::with_local_times;
+use crate::logic::actions::{barred, barred_from};
 use crate::logic::keys::remedies::{Remedy, remedies};
 
 /// A checkbox for each doubt against the change that the form describes, and buttons for the safe
@@ -67,8 +69,13 @@ pub(crate) fn RemedyButtons(
     /// Gets the remedy that you clicked.
     on_choose: impl Fn(Remedy) + Copy + 'static,
 ) -> impl IntoView {
-    let is_barred = move || app.me().is_some_and(|me| barred(&me).is_some());
     let button = |remedy: Remedy| {
+        let is_barred = move || {
+            app.me().is_some_and(|me| match remedy.status() {
+                Some(_) => barred_from(KeyAction::Resolve, &me).is_some(),
+                None => barred(&me).is_some(),
+            })
+        };
         view! {
             <button type="button" disabled=is_barred on:click=move |_| on_choose(remedy)>
                 {remedy.label()}
@@ -82,8 +89,8 @@ pub(crate) fn RemedyButtons(
 fn tick_box(app: App, doubt: Doubt) -> AnyView {
     let acting = app.acting;
     let kind = doubt.kind.name();
-    let may_run_until_us = acting.keys.with_untracked(|keys| keys.first()?.may_run_until_us);
-    let fact = fact(app, &doubt, may_run_until_us);
+    let choice = (doubt.kind == DoubtKind::StillWorking).then_some("Go ahead without waiting. ");
+    let fact = with_local_times(&doubt.fact);
     let link = other_key_link(&doubt);
     let is_ticked = acting.overrides.with_untracked(|overrides| overrides.is_ticked(&doubt));
     let unseen = approval_note(app, &doubt);
@@ -104,7 +111,7 @@ fn tick_box(app: App, doubt: Doubt) -> AnyView {
                     prop:checked=is_ticked
                     on:change=toggle
                 />
-                <span>{fact}{unseen}</span>
+                <span>{choice}{fact}{unseen}</span>
             </label>
             {link}
         </div>

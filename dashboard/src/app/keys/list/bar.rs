@@ -7,7 +7,7 @@ use leptos::prelude::*;
 use super::Page;
 use crate::app::keys::ask_again::AskAgainButton;
 use crate::app::widgets::live::live;
-use crate::logic::actions::{barred, label};
+use crate::logic::actions::{barred, barred_from, label};
 use crate::logic::keys::selection::Selection;
 use crate::logic::{time, words};
 
@@ -25,6 +25,7 @@ fn Toolbar(
     count: Memo<usize>,
 ) -> impl IntoView {
     let why = move || page.app.me().and_then(|me| barred(&me));
+    let why_not = move |action| page.app.me().and_then(|me| barred_from(action, &me));
     let text = move || format!("{} selected", words::keys(count.get()));
 
     let total = Memo::new(move |_| {
@@ -49,7 +50,7 @@ fn Toolbar(
             <button
                 type="button"
                 aria-describedby="bar-why"
-                disabled=move || why().is_some()
+                disabled=move || why_not(action).is_some()
                 hidden=is_needless
                 on:click=move |_| page.act(action)
             >
@@ -90,7 +91,7 @@ fn Toolbar(
             >
                 "Clear selection"
             </button>
-            <p id="bar-why" class="faint">{live(why)}</p>
+            <p id="bar-why" class="faint">{live(move || why_not(KeyAction::Resolve))}</p>
         </div>
     }
 }

@@ -7,6 +7,7 @@ use latchkey_api::keys::stuck_groups::StuckGroup;
 use leptos::prelude::*;
 
 use super::{Page, all_matching};
+use crate::app::browser::dom;
 use crate::app::browser::location::href;
 use crate::app::keys::groups::{GroupNotes, period_note, title};
 use crate::app::widgets::live::live;
@@ -161,6 +162,8 @@ async fn ask_to_release(page: Page, query: KeyQuery, failure: RwSignal<Option<Fa
     match response {
         Ok(KeyPage { keys, .. }) if keys.is_empty() => {
             app.announce("These keys are no longer stuck.");
+            // The group's button is about to become that of the next group.
+            dom::focus_region();
             app.acting.done.update(|done| *done += 1);
         }
         Ok(KeyPage { keys, total, .. }) => {

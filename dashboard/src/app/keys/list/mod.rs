@@ -18,13 +18,13 @@ use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::list::{Groups, KeyPage, KeyQuery, PAGE_MAX};
 use leptos::prelude::*;
 
-use crate::app::App;
 use crate::app::browser::poll::{Poll, on_change, poll};
 use crate::app::browser::{dom, fetch};
 use crate::app::keys::actions::ResultCard;
 use crate::app::widgets::copy::ShellCommands;
 use crate::app::widgets::status::PageHeader;
-use crate::logic::actions::{barred, hindrance};
+use crate::app::{App, StuckKeys};
+use crate::logic::actions::{barred_from, hindrance};
 use crate::logic::keys::commands;
 use crate::logic::keys::selection::Selection;
 use crate::logic::live_updates::Pause;
@@ -131,6 +131,7 @@ impl Page {
         }
 
         self.app.sync_clock(page.now_us);
+        self.count_stuck_keys(&query, &page);
         let stuck_groups = self.stuck_groups.with_untracked(|shown| shown.updated(&page, &query));
         if self.stuck_groups.with_untracked(|before| *before != stuck_groups) {
             self.stuck_groups.set(stuck_groups);
@@ -151,6 +152,19 @@ impl Page {
         if self.listed.with_untracked(|before| *before != listed) {
             self.listed.set(listed);
         }
+    }
+
+    /// Gives the menu and the tab's title their number of stuck keys, if the list has all of them.
+    /// The server's event with that number comes seconds later.
+    fn count_stuck_keys(self, query: &KeyQuery, page: &KeyPage) {
+        let unless_stuck_only =
+            KeyQuery { stuck: query.stuck.filter(|stuck| !stuck), ..query.clone() };
+        if filters::narrows(&unless_stuck_only) || page.missing_from_groups().is_some() {
+            return;
+        }
+
+        let count = page.stuck_groups.iter().map(|group| group.keys as u64).sum();
+        self.app.stuck.set(Some(StuckKeys { count, more: false }));
     }
 
     /// Updates the options of the filters' dropdowns. Redrawing would close an open dropdown, so
@@ -242,7 +256,7 @@ impl Page {
                 Some("This key is released already.".to_owned())
             }
             [key] => hindrance(action, key.state, &me),
-            _ => barred(&me),
+            _ => barred_from(action, &me),
         };
         match why {
             Some(why) => self.app.announce(why),
