@@ -45,6 +45,30 @@ impl Page {
         self.click_on(Element::Css(selector), by).await
     }
 
+    /// Clicks whatever is at this point of the window.
+    ///
+    /// # Errors
+    /// When Chromium returns an error.
+    pub async fn click_at(&self, x: f64, y: f64) -> anyhow::Result<()> {
+        self.mouse("mousePressed", "left", (x, y)).await?;
+        self.mouse("mouseReleased", "left", (x, y)).await
+    }
+
+    /// A double click, between whose clicks the page has time until the expression `ready` is true.
+    ///
+    /// # Errors
+    /// As [`Self::click`].
+    pub async fn double_click(&self, selector: &str, ready: &str) -> anyhow::Result<()> {
+        let (x, y) = self.aim(Element::Css(selector)).await?;
+        self.click(selector).await?;
+        self.until("the page is ready for the second click", ready).await?;
+        for kind in ["mousePressed", "mouseReleased"] {
+            let event = json!({ "type": kind, "x": x, "y": y, "button": "left", "clickCount": 2 });
+            self.session.call("Input.dispatchMouseEvent", event).await?;
+        }
+        Ok(())
+    }
+
     async fn click_on(&self, element: Element<'_>, drag: f64) -> anyhow::Result<()> {
         loop {
             let (x, y) = self.aim(element).await?;

@@ -8,6 +8,7 @@ mod dialogs;
 mod doubts;
 mod events;
 mod expiry;
+mod forms;
 mod headlines;
 mod incidents;
 mod load;
