@@ -8,7 +8,9 @@ use axum::extract::{Path, State};
 use latchkey_api::audit::Phase;
 use latchkey_api::keys::{Happening, KeyDetail};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::time::MINUTE_US;
+use latchkey_core::time::{MINUTE_US, StoreTime};
+use latchkey_state::StoreError;
+use latchkey_state::reports::replayed_keys::KeyReplays;
 
 use super::doubts;
 use super::names::identity;
@@ -51,7 +53,10 @@ pub(super) async fn detail(
     let first_used_at = tries::first_used_at(&record);
     let operator_actions = operator_actions(admin, &identity, first_used_at.0).await?;
 
-    let blocked = admin.endpoint.conflicts().of_key(&admin.driver, identity).await?;
+    let (blocked, replays) = tokio::try_join!(
+        admin.endpoint.conflicts().of_key(&admin.driver, identity),
+        replays(admin, identity, first_used_at),
+    )?;
     // `blocked` counts rejected retries. An earlier, deleted key may have had the same identity, so
     // ignore counts that ended before this key's first use.
     let blocked = if blocked.last_at_us >= first_used_at.0 { blocked } else { Default::default() };
@@ -71,10 +76,22 @@ pub(super) async fn detail(
         View::now(admin).detail(&identity, &record, operator_actions, blocked, questions);
     detail.summary.proposed_by = proposal.as_ref().map(|proposal| proposal.actor.clone());
     Ok(KeyDetail {
+        replays: replays.map(|replays| replays.count),
+        last_replayed_at_us: replays.and_then(|replays| replays.last_at).map(|at| at.0),
         proposal,
         doubts: doubts::of_key(admin, &actor.sees(), identity, &record).await,
         ..detail
     })
+}
+
+/// How often the key was replayed. `None` if this server counts no replays.
+async fn replays(
+    admin: &Admin,
+    identity: Identity,
+    first_used_at: StoreTime,
+) -> Result<Option<KeyReplays>, StoreError> {
+    let Some(replayed_keys) = admin.endpoint.replayed_keys() else { return Ok(None) };
+    replayed_keys.of_key(&admin.driver, identity, first_used_at).await.map(Some)
 }
 
 /// What operators did to a key since it was created.

@@ -20,6 +20,7 @@ use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
 use latchkey_core::time::MINUTE_US;
 use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
+use latchkey_state::statistics::is_probably_status_only;
 
 use super::attempts::happenings;
 use super::{headline, tries};
@@ -276,7 +277,10 @@ impl<'a> View<'a> {
             differences: blocked.differences,
             attempt_ended_by_us: record.attempt_ended_by().0,
             response: response(record),
-            // The caller fills in the doubts and the proposal, which need further reads.
+            // The caller fills in the replays, the doubts and the proposal, which need further
+            // reads.
+            replays: None,
+            last_replayed_at_us: None,
             doubts: latchkey_api::keys::doubts::KeyDoubts::default(),
             proposal: None,
             now_us: self.moment.now.0,
@@ -290,7 +294,15 @@ fn response(record: &Record) -> Option<StoredResponse> {
         CompletedBy::Execution(_) => false,
         CompletedBy::Operator => true,
     };
-    Some(StoredResponse { status: outcome.status, bytes: outcome.text.len() as u64, by_operator })
+
+    // A stored failure is no longer replayed once the service has said that the request is done.
+    let is_overruled = record.known_success().is_some() && !outcome.may_be_receipt();
+    Some(StoredResponse {
+        status: outcome.status,
+        bytes: outcome.text.len() as u64,
+        by_operator,
+        is_status_only: outcome.text.is_empty() || is_probably_status_only(outcome) || is_overruled,
+    })
 }
 
 /// People know headers with a capital at the start of each word.

@@ -159,6 +159,8 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     latchkey_buffer_dropped_total{buffer="client_reports"} 0
     latchkey_buffer_dropped_total{buffer="rejected_retries"} 0
     latchkey_buffer_dropped_total{buffer="replayed_errors"} 0
+    latchkey_buffer_dropped_total{buffer="replayed_keys"} 0
+    latchkey_buffer_dropped_total{buffer="stored_errors"} 0
     latchkey_buffer_dropped_total{buffer="statistics"} 0
     latchkey_buffer_dropped_total{buffer="hourly_statistics"} 0
     latchkey_buffer_dropped_total{buffer="results"} 0

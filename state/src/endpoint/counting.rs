@@ -152,6 +152,8 @@ impl Endpoint {
         self.0.conflicts.note(now, notes);
         self.0.client_reports.note(now, notes);
         self.0.replayed_errors.note(now, notes);
+        self.0.replayed_keys.note(now, notes);
+        self.0.stored_errors.note(now, notes);
     }
 
     /// Counts a call with a wrong token. Its gateway can report nothing, so this is the only sign

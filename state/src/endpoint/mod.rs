@@ -34,6 +34,8 @@ use crate::reports::client_reports::ClientReports;
 use crate::reports::conflicts::Conflicts;
 use crate::reports::observations::Observations;
 use crate::reports::replayed_errors::ReplayedErrors;
+use crate::reports::replayed_keys::ReplayedKeys;
+use crate::reports::stored_errors::StoredErrorCounts;
 use crate::statistics::Statistics;
 use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, StoreError};
@@ -118,6 +120,8 @@ struct Inner {
     conflicts: Conflicts,
     client_reports: ClientReports,
     replayed_errors: ReplayedErrors,
+    replayed_keys: ReplayedKeys,
+    stored_errors: StoredErrorCounts,
     observations: Observations,
     budgets: Budgets,
     tokens: RwLock<Tokens>,
@@ -159,6 +163,8 @@ impl Endpoint {
             conflicts: Conflicts::default(),
             client_reports: ClientReports::default(),
             replayed_errors: ReplayedErrors::default(),
+            replayed_keys: ReplayedKeys::default(),
+            stored_errors: StoredErrorCounts::default(),
             observations: Observations::default(),
             tokens: RwLock::new(tokens),
             asked_rules: RwLock::default(),
@@ -258,6 +264,18 @@ impl Endpoint {
         &self.0.replayed_errors
     }
 
+    /// How often each key was replayed. `None` if this server keeps no statistics.
+    #[must_use]
+    pub fn replayed_keys(&self) -> Option<&ReplayedKeys> {
+        self.0.stores_statistics.then_some(&self.0.replayed_keys)
+    }
+
+    /// The errors and redirects that were stored, whether or not a client has retried.
+    #[must_use]
+    pub fn stored_errors(&self) -> &StoredErrorCounts {
+        &self.0.stored_errors
+    }
+
     /// Each client's history of request outcomes.
     #[must_use]
     pub fn client_reports(&self) -> &ClientReports {
@@ -290,11 +308,13 @@ impl Endpoint {
             conflicts.flush(driver, is_last),
             client_reports.flush(driver, is_last),
             self.0.replayed_errors.flush(driver, is_last),
+            self.0.replayed_keys.flush(driver, is_last),
+            self.0.stored_errors.flush(driver, is_last),
             observations.flush(driver, is_last),
             budgets.refresh_and_flush_limits(),
         );
         // Return the first error, if there is one.
-        <[_; 7]>::from(flushed).into_iter().collect()
+        <[_; 9]>::from(flushed).into_iter().collect()
     }
 
     /// How much data each in-memory write buffer has dropped instead of writing it to the store.
@@ -307,6 +327,8 @@ impl Endpoint {
             client_reports.dropped(),
             conflicts.dropped_retries(),
             self.0.replayed_errors.dropped(),
+            self.0.replayed_keys.dropped(),
+            self.0.stored_errors.dropped(),
         ];
         dropped.extend(statistics.dropped());
         dropped.extend([self.0.receipts.dropped(), observations.dropped(), budgets.dropped()]);

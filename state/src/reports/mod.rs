@@ -10,3 +10,5 @@ mod error_runs;
 pub mod observations;
 pub mod refused_events;
 pub mod replayed_errors;
+pub mod replayed_keys;
+pub mod stored_errors;

@@ -40,6 +40,7 @@ pub use gathered::{SPANS_MAX, Statistics};
 pub use hours::each_hour;
 pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
+pub use note::is_probably_status_only;
 pub(crate) use note::{
     CountedOperation, Note, Waiting, Who, is_not_done_without_error, is_unknown_without_4xx,
 };

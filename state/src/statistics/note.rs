@@ -64,6 +64,8 @@ pub(crate) struct Who {
     /// The status of a final error other than a declined payment, or of an attempt that was not
     /// done.
     pub(crate) error_status: Option<u16>,
+    /// The status of a final outcome. `None` in a session, which replays nothing to retries.
+    pub(crate) status_for_retries: Option<u16>,
     /// Whether a response that looks like a success, such as a 200, means that nothing was done.
     pub(crate) is_not_done_without_error: bool,
     /// Whether a response leaves the outcome unknown, and is no 4xx.
@@ -92,6 +94,8 @@ pub(crate) struct Note {
     pub(super) what: Option<Statistic>,
     /// The status of the stored response, if the reply has one.
     stored_status: Option<u16>,
+    /// The salt of that response's encryption, which tells it apart from all others.
+    stored_salt: Option<[u8; 16]>,
     /// A second statistic, which counts a part of `what`.
     detail: Option<Statistic>,
 }
@@ -145,6 +149,7 @@ impl CountedOperation {
 
         let who = Who {
             error_status: is_error.then_some(outcome.status),
+            status_for_retries: (!ticket.subject.is_session).then_some(outcome.status),
             is_not_done_without_error: is_not_done_without_error(Ok(outcome)),
             is_unknown_without_4xx: is_unknown_without_4xx(Ok(outcome)),
             ..Who::of(identity, &ticket.subject)
@@ -239,6 +244,7 @@ impl Who {
             held_ttl_us: 0,
             unauthenticated: None,
             error_status: None,
+            status_for_retries: None,
             is_not_done_without_error: false,
             is_unknown_without_4xx: false,
             differences: Vec::new(),
@@ -262,14 +268,16 @@ impl Note {
         }
 
         let what = counted.counts_as(reply);
-        let stored_status = if let Reply::NotClaimed(Verdict::Completed(outcome)) = reply {
-            Some(outcome.status)
+        let stored = if let Reply::NotClaimed(Verdict::Completed(outcome)) = reply {
+            Some(outcome)
         } else {
             None
         };
+        let stored_status = stored.map(|outcome| outcome.status);
+        let stored_salt = stored.map(|outcome| outcome.salt);
         let detail = counted.detail(reply);
 
-        Self { counted, what, stored_status, detail }
+        Self { counted, what, stored_status, stored_salt, detail }
     }
 
     /// Leaves a claim's reply out of the statistics if the gateway does not pass it on to its
@@ -316,6 +324,7 @@ impl Note {
             counted: CountedOperation::Claim(who),
             what: Some(what),
             stored_status,
+            stored_salt: None,
             detail: is_over_rule_budget.then_some(Statistic::OverRuleBudget),
         })
     }
@@ -339,6 +348,13 @@ impl Note {
     pub(crate) fn replay(&self) -> Option<(&Who, u16)> {
         let (who, _) = self.seen_by_client()?;
         Some((who, self.stored_status?))
+    }
+
+    /// If the client got its key's outcome, or only the status of that: the request's key, rule and
+    /// client, and the outcome's salt if this server has seen it.
+    pub(crate) fn replayed_outcome(&self) -> Option<(&Who, Option<[u8; 16]>)> {
+        let (who, what) = self.seen_by_client()?;
+        (what == Statistic::Replays).then_some((who, self.stored_salt))
     }
 
     /// The key, rule and client of the operation, if it has stored a final outcome.
@@ -400,9 +416,10 @@ fn replays_only_status(reply: &Reply) -> bool {
 /// an outcome, and no plain field says whether the response was kept.
 ///
 /// The guess misses an outcome that also has a `Location`, and it matches a kept response without
-/// headers or body. It serves for the seconds until the gateway reports what its client got: see
+/// headers or body. Statistics use it only until the gateway reports what its client got: see
 /// `Sums::true_replays`.
-fn is_probably_status_only(outcome: &Sealed) -> bool {
+#[must_use]
+pub const fn is_probably_status_only(outcome: &Sealed) -> bool {
     outcome.text.len() == STATUS_ONLY_PLAINTEXT_BYTES + AUTHENTICATION_TAG_BYTES
 }
 

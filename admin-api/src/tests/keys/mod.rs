@@ -10,6 +10,7 @@ mod orders;
 pub(crate) mod proposals;
 pub(crate) mod reading;
 mod reopening;
+mod replays;
 pub(crate) mod retention;
 pub(crate) mod stored_errors;
 mod stuck_groups;

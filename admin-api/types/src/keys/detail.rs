@@ -54,6 +54,14 @@ pub struct KeyDetail {
     pub missing_condition: Option<String>,
     /// The key's history, oldest first.
     pub timeline: Vec<Happening>,
+    /// How many retries got the key's outcome, or only its status. The count is approximate: other servers add
+    /// theirs within seconds, a server that crashes or is overloaded loses some, and the count expires once the
+    /// rule's retention has passed without a replay. None if the server keeps no statistics.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replays: Option<u64>,
+    /// When the last of those retries came, in µs since the Unix epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_replayed_at_us: Option<u64>,
     /// How many retries were rejected. For an order, this includes requests with other keys, as from a second
     /// tab. Other servers add theirs within seconds.
     #[serde(default)]
@@ -139,6 +147,20 @@ impl Happening {
 }
 
 impl KeyDetail {
+    /// Whether the key has an outcome, but no response to replay.
+    #[must_use]
+    pub fn is_status_only(&self) -> bool {
+        let Some(response) = &self.response else { return false };
+        response.is_status_only || (self.summary.observed && !response.by_operator)
+    }
+
+    /// The count of replays, unless it is 0 for a key that has no response to replay.
+    #[must_use]
+    pub fn replays_to_show(&self) -> Option<u64> {
+        let has_response = self.response.is_some() && !self.is_status_only();
+        self.replays.filter(|replays| *replays > 0 || has_response)
+    }
+
     /// Why retries got 409, for a key without a cause of its own. `None` if none did.
     #[must_use]
     pub fn why_rejected(&self) -> Option<&'static str> {

@@ -13,6 +13,10 @@ pub struct StoredResponse {
     pub bytes: u64,
     /// Whether an operator recorded this response.
     pub by_operator: bool,
+    /// Whether retries get only the status, usually in a 409, because there is no response to replay. False if
+    /// a `Location` was stored too: the server cannot tell that from a whole response without the client's key.
+    #[serde(default)]
+    pub is_status_only: bool,
 }
 
 /// A header.

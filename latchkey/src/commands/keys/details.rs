@@ -110,14 +110,14 @@ fn outcome(detail: &KeyDetail) -> String {
         (true, None) => "an operator's",
         (false, _) => "the service's",
     };
-    let kept = if detail.summary.observed && !response.by_operator {
-        "not stored"
+    let kept = if detail.is_status_only() {
+        "There is no response to replay"
     } else if detail.summary.is_order {
-        "encrypted"
+        "The response is encrypted"
     } else {
-        "encrypted with the client's key"
+        "The response is encrypted with the client's key"
     };
-    format!("\nOutcome: {by}, status {}. The response is {kept}.\n", response.status)
+    format!("\nOutcome: {by}, status {}. {kept}.\n", response.status)
 }
 
 fn needs_approval(proposal: &Proposal) -> String {
@@ -146,6 +146,7 @@ fn facts(detail: &KeyDetail) -> String {
         ("headline", headline_with_meaning(key)),
         ("why", key.why().unwrap_or_else(|| detail.why_rejected().unwrap_or_default().to_owned())),
         ("next step", next_step(key).sentence),
+        ("retries get", what_retries_get(detail).to_owned()),
         ("request", key.request.clone()),
         ("label", key.label.clone()),
         ("client", key.client.clone()),
@@ -157,6 +158,7 @@ fn facts(detail: &KeyDetail) -> String {
         ("gateway", key.gateway.clone()),
         ("last status", key.last_status.map(|status| status.to_string()).unwrap_or_default()),
         ("attempts", format!("{} of {}", key.sent, key.attempts_max)),
+        ("replays", replays(detail)),
         ("rejected retries", rejected_retries(detail)),
         ("rejected other requests", rejected_others(detail)),
         ("first used", past_time(key.created_at_us, now)),
@@ -197,6 +199,24 @@ fn key_name(key: &KeySummary) -> String {
         "" => "not stored any more".to_owned(),
         name => name.to_owned(),
     }
+}
+
+/// Empty for a key without an outcome, and for a session, which replays nothing to retries.
+fn what_retries_get(detail: &KeyDetail) -> &'static str {
+    let is_session = !detail.summary.is_plain() && !detail.summary.is_order;
+    if detail.response.is_none() || is_session {
+        ""
+    } else if detail.is_status_only() {
+        "only the status, usually in a 409"
+    } else {
+        "the stored response"
+    }
+}
+
+fn replays(detail: &KeyDetail) -> String {
+    let Some(replays) = detail.replays_to_show() else { return String::new() };
+    let Some(at_us) = detail.last_replayed_at_us else { return "none counted".to_owned() };
+    format!("{replays}, the last at {}. The count is approximate.", past_time(at_us, detail.now_us))
 }
 
 fn rejected_retries(detail: &KeyDetail) -> String {

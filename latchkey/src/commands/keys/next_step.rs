@@ -41,18 +41,16 @@ pub(super) fn next_step(key: &KeySummary) -> NextStep {
                  `latchkey keys resolve {id}`. If not, run `latchkey keys release {id}`."
             ),
         ),
-        Some(KeyState::Completed) if is_unclear && key.is_plain() => (
-            "Check the service",
-            "Look it up in your service if you need to know. Retries get the stored result.",
-        ),
-        Some(KeyState::Completed) if is_unclear => (
-            "Ask your provider",
-            "Ask your provider if you need to know. Retries get the stored result.",
-        ),
+        Some(KeyState::Completed) if is_unclear && key.is_plain() => {
+            ("Check the service", "Look it up in your service if you need to know.")
+        }
+        Some(KeyState::Completed) if is_unclear => {
+            ("Ask your provider", "Ask your provider if you need to know.")
+        }
         Some(KeyState::Completed) if key.observed => {
             ("", "If the client needs the result, look it up in your service.")
         }
-        Some(KeyState::Completed) => ("", "Nothing. Retries get the stored result."),
+        Some(KeyState::Completed) => ("", "Nothing."),
         None => ("", "Upgrade the command line, which does not know this key's state."),
     };
     NextStep { label, sentence: sentence.to_owned() }

@@ -10,6 +10,7 @@ mod facts;
 mod lookup;
 mod proposal;
 mod questions;
+mod replays;
 mod response;
 mod timeline;
 mod tries;
@@ -204,6 +205,7 @@ fn Content(page: Page, identity: String) -> impl IntoView {
         <section class="card decision" aria-labelledby="heading">
             {stable_part(answer::answer)}
             {part(answer::rejections)}
+            {part(replays::replays)}
             {stable_part(lookup::lookup)}
             {stable_part(decision::decision)}
             <ExpiryWarning page />
@@ -225,14 +227,16 @@ fn Content(page: Page, identity: String) -> impl IntoView {
     }
 }
 
-/// `detail` without the fields that change with each lease renewal, rejected retry, or question to
-/// the service.
+/// `detail` without the fields that change with each lease renewal, retry, or question to the
+/// service.
 fn without_frequent_changes(mut detail: KeyDetail) -> KeyDetail {
     detail.summary.lease_left_us = None;
     detail.summary.expires_at_us = 0;
     detail.attempt_ended_by_us = 0;
     detail.rejected_retries = 0;
     detail.last_rejected_at_us = None;
+    detail.replays = None;
+    detail.last_replayed_at_us = None;
     detail.mismatches = detail.mismatches.min(1);
     detail.timeline.clear();
     detail.questions = None;
