@@ -71,6 +71,13 @@ pub(crate) struct SearchHit {
     pub(crate) text: String,
 }
 
+/// Why something that you have asked for has not happened.
+#[derive(Clone)]
+pub(crate) struct Alert {
+    pub(crate) title: String,
+    pub(crate) detail: String,
+}
+
 /// What all pages share.
 #[derive(Clone, Copy)]
 pub(crate) struct App {
@@ -80,6 +87,8 @@ pub(crate) struct App {
     pub(crate) who: RwSignal<Who>,
     /// The announcement for screen readers.
     pub(crate) announcement: RwSignal<String>,
+    /// The alert above the page.
+    pub(crate) alert: RwSignal<Option<Alert>>,
     /// The browser's time in ms since the Unix epoch, updated once a second.
     pub(crate) second: RwSignal<u64>,
     /// How far the store's clock is ahead of the browser's, in µs.
@@ -127,6 +136,7 @@ impl App {
             location: RwSignal::new(browser::dom::location()),
             who: RwSignal::new(Who::Loading),
             announcement: RwSignal::new(String::new()),
+            alert: RwSignal::new(None),
             second: RwSignal::new(browser::dom::now_ms()),
             ahead_us: RwSignal::new(0),
             stuck: RwSignal::new(None),
@@ -146,12 +156,11 @@ impl App {
     /// Loads the user.
     pub(crate) fn load_user(self) {
         leptos::task::spawn_local(async move {
-            let me = browser::fetch::get("/me").await;
-            self.who.set(match me {
-                Ok(me) => Who::SignedIn(me),
-                Err(failure) if failure.is_signed_out() => Who::SignedOut,
-                Err(failure) => Who::Failed(failure),
-            });
+            match browser::fetch::get("/me").await {
+                Ok(me) => access::handover::sign_in(self, me),
+                Err(failure) if failure.is_signed_out() => self.who.set(Who::SignedOut),
+                Err(failure) => self.who.set(Who::Failed(failure)),
+            }
         });
     }
 
@@ -203,7 +212,12 @@ impl App {
         self.search_open.get() || self.help_open.get() || self.acting.open.get()
     }
 
-    /// Tells screen readers.
+    /// Shows a failure or a refusal that has no form or dialog to appear in.
+    pub(crate) fn alert(self, title: impl Into<String>, detail: impl Into<String>) {
+        self.alert.set(Some(Alert { title: title.into(), detail: detail.into() }));
+    }
+
+    /// Tells only screen readers, so it is for what the page shows anyway.
     pub(crate) fn announce(self, text: impl Into<String>) {
         let text = text.into();
         if self.announcement.with_untracked(|current| *current != text) {

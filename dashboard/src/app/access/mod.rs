@@ -1,6 +1,7 @@
 //! The "Access" page lists operators' tokens, their sessions, and shared links to clients' reports.
 //! Tokens can't be created here, so a hijacked browser can't create any.
 
+pub(crate) mod handover;
 pub(crate) mod sign_in;
 
 use latchkey_api::access::{Me, SessionInfo, SessionList, TokenInfo, TokenList, TokenWarning};

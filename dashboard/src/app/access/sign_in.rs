@@ -4,12 +4,14 @@
 use latchkey_api::access::{Me, SignIn};
 use leptos::prelude::*;
 
+use super::handover;
+use crate::app::App;
+use crate::app::browser::send_once::send_once;
 use crate::app::browser::{dom, fetch};
 use crate::app::widgets::icons;
 use crate::app::widgets::icons::Icon;
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::{FailureAlert, Notice};
-use crate::app::{App, Who};
 use crate::logic::failure::Failure;
 use crate::logic::filters;
 use crate::logic::words::Tone;
@@ -49,19 +51,11 @@ fn TokenForm(app: App) -> impl IntoView {
     let last_failure = RwSignal::new(None::<Failure>);
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        if busy.get_untracked() {
-            return;
-        }
-
-        busy.set(true);
         let body = SignIn { token: token.get_untracked() };
-        leptos::task::spawn_local(async move {
+        send_once(busy, async move {
             match fetch::post::<Me>("/session", &body).await {
-                Ok(me) => app.who.set(Who::SignedIn(me)),
-                Err(failure) => {
-                    last_failure.set(Some(failure));
-                    busy.set(false);
-                }
+                Ok(me) => handover::sign_in(app, me),
+                Err(failure) => last_failure.set(Some(failure)),
             }
         });
     };

@@ -1,5 +1,6 @@
 //! The frame of every page.
 
+mod alert;
 mod side;
 
 use latchkey_api::statistics::Statistics;
@@ -35,6 +36,7 @@ use crate::logic::failure::Failure;
 use crate::logic::route::Route;
 use crate::logic::words;
 use crate::logic::words::Tone;
+use alert::AlertBanner;
 use side::Sidebar;
 
 /// The polling interval for the number of stuck keys, in ms.
@@ -95,6 +97,7 @@ fn SignedIn(app: App) -> impl IntoView {
         <div class="frame">
             <Sidebar app route />
             <div class="content">
+                <AlertBanner app />
                 <ReadOnlyBanner app />
                 <main id="main" tabindex="-1"><DataLossBanner app />{current_page}</main>
             </div>

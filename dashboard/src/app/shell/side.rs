@@ -5,6 +5,7 @@ use latchkey_api::Named as _;
 use leptos::prelude::*;
 
 use crate::app::browser::location::href;
+use crate::app::browser::send_once::send_once;
 use crate::app::browser::{dom, fetch};
 use crate::app::widgets::icons;
 use crate::app::widgets::icons::Icon;
@@ -131,11 +132,19 @@ fn SchemeButton() -> impl IntoView {
 /// Who is signed in, and the button that signs out.
 #[component]
 fn CurrentUser(app: App) -> impl IntoView {
+    let busy = RwSignal::new(false);
     let sign_out = move |_| {
-        leptos::task::spawn_local(async move {
+        send_once(busy, async move {
             match fetch::sign_out().await {
                 Ok(()) => app.who.set(Who::SignedOut),
-                Err(failure) => app.announce(failure.title()),
+                Err(failure) => {
+                    let detail = format!(
+                        "{}. Your session may still work, so try again before you leave this \
+                         browser.",
+                        failure.title()
+                    );
+                    app.alert("Sign-out failed", detail);
+                }
             }
         });
     };
@@ -149,7 +158,9 @@ fn CurrentUser(app: App) -> impl IntoView {
                 <span class="person-name">{live(name)}</span>
                 <span class="faint">{live(role)}</span>
             </span>
-            <button type="button" class="quiet small" on:click=sign_out>"Sign out"</button>
+            <button type="button" class="quiet small" on:click=sign_out>
+                {live(move || if busy.get() { "Signing out\u{2026}" } else { "Sign out" })}
+            </button>
         </div>
     }
 }

@@ -161,7 +161,7 @@ async fn ask_to_release(page: Page, query: KeyQuery, failure: RwSignal<Option<Fa
 
     match response {
         Ok(KeyPage { keys, .. }) if keys.is_empty() => {
-            app.announce("These keys are no longer stuck.");
+            app.alert("These keys are no longer stuck.", "");
             // The group's button is about to become that of the next group.
             dom::focus_region();
             app.acting.done.update(|done| *done += 1);

@@ -234,7 +234,7 @@ impl Page {
                 Ok(_) => {}
                 Err(failure) => {
                     self.app.check_session(&failure);
-                    self.app.announce(failure.title());
+                    self.app.alert("Could not select all keys", failure.title());
                 }
             }
         });
@@ -259,7 +259,7 @@ impl Page {
             _ => barred_from(action, &me),
         };
         match why {
-            Some(why) => self.app.announce(why),
+            Some(why) => self.app.alert(why, ""),
             None => self.app.acting.ask(action, keys),
         }
     }

@@ -256,9 +256,9 @@ pub(super) fn open_dialog(page: Page, action: KeyAction) {
     let Some(me) = untrack(|| app.me()) else { return };
 
     if let Some(why) = hindrance(action, detail.summary.state, &me) {
-        app.announce(why);
+        app.alert(why, "");
     } else if !is_offered(action, &detail.summary) {
-        app.announce("This key is released already.");
+        app.alert("This key is released already.", "");
     } else {
         app.acting.ask_about(action, &detail);
     }
