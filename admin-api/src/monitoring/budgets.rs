@@ -67,10 +67,18 @@ pub(super) async fn read(
     let (last_minute, known, raises) =
         tokio::try_join!(LastMinute::read(admin), budgets.known(), budgets.raises())?;
 
-    let mut known: Vec<_> = known.into_iter().filter(|(id, _)| scope.has(&id.namespace)).collect();
+    let is_wanted = |id: &AccountId| {
+        scope.has(&id.namespace)
+            && query.rule.as_ref().is_none_or(|rule| *rule == id.rule)
+            && (query.client.is_none() || query.client == id.client)
+    };
+    let mut known: Vec<_> = known.into_iter().filter(|(id, _)| is_wanted(id)).collect();
     known.sort_by_cached_key(|(id, _)| {
-        // Only with a `limit` do the budgets that reject the most come first.
-        let urgency = query.limit.map(|_| Reverse(last_minute.of(id).rejected));
+        // Only with a `limit` do the budgets that reject the most come first, and then those that
+        // allow the most.
+        let Retries { allowed, rejected } = last_minute.of(id);
+        let urgency =
+            query.limit.map(|_| (Reverse(rejected), id.client.is_some(), Reverse(allowed)));
         (urgency, id.client.is_some(), id.rule.clone(), id.client.clone())
     });
 
@@ -190,7 +198,10 @@ pub(crate) async fn raise(
 
     let until_us = admin.driver.moment().now.0 + u64::from(minutes) * MINUTE_US;
     let raise = Raise { per_s, until_us };
-    let what = format!("{rule}: +{per_s}/s for {minutes} min");
+    let what = match per_s {
+        0 => format!("{rule}: raise ended"),
+        _ => format!("{rule}: +{per_s}/s for {minutes} min"),
+    };
     let raising =
         try_join_all(namespaces.iter().map(|namespace| budgets.raise(namespace, &rule, raise)));
 

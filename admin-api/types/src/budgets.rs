@@ -16,6 +16,12 @@ pub struct BudgetQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 20_000))]
     pub page: Option<usize>,
+    /// Only the budgets of this rule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
+    /// Only the budgets of this client, and so none of a whole rule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
 }
 
 /// Raises the budgets of a rule.

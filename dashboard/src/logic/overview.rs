@@ -52,15 +52,6 @@ pub const fn is_spent(budget: &BudgetView) -> bool {
     budget.shed_in_a_minute > 0
 }
 
-/// Whether it belongs to a client that has sent nothing within the budget's window, and no retry in
-/// the last minute.
-#[must_use]
-pub const fn is_idle(budget: &BudgetView) -> bool {
-    let in_window = budget.first_executions + budget.spent;
-    let in_last_minute = budget.allowed_in_a_minute + budget.shed_in_a_minute;
-    budget.client.is_some() && in_window + in_last_minute == 0
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,10 +73,7 @@ mod tests {
             shed_in_a_minute: 0,
             raise: None,
         };
-        assert!(is_idle(&idle) && !is_spent(&idle));
-        let refilled = BudgetView { left: 12, shed_in_a_minute: 13, ..idle.clone() };
-        assert!(!is_idle(&refilled) && is_spent(&refilled));
-        assert!(!is_idle(&BudgetView { allowed_in_a_minute: 1, ..idle.clone() }));
-        assert!(!is_idle(&BudgetView { client: None, ..idle }));
+        assert!(!is_spent(&idle));
+        assert!(is_spent(&BudgetView { left: 12, shed_in_a_minute: 13, ..idle }));
     }
 }

@@ -16,6 +16,8 @@ pub struct Side {
     pub server: Service,
     /// Where it shows its metrics.
     pub metrics: SocketAddr,
+    /// Where its admin API is.
+    pub admin: SocketAddr,
 }
 
 impl Side {
@@ -58,7 +60,7 @@ impl Side {
         let parts =
             gateway::Parts { tools, latchkey, folder, watchdog, upstream, state, state_tls: None };
         let gateway = Gateway::start(&format!("envoy-{name}"), &parts, true, &change).await?;
-        Ok(Self { gateway, link, server, metrics })
+        Ok(Self { gateway, link, server, metrics, admin })
     }
 
     /// A statistic of the gateway.

@@ -4,7 +4,7 @@
 mod raise;
 
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetView};
-use latchkey_api::statistics::{By, Statistics, StatisticsQuery, Whole};
+use latchkey_api::statistics::{Statistics, StatisticsQuery};
 use leptos::prelude::*;
 
 use super::App;
@@ -21,26 +21,24 @@ use super::widgets::times::clock;
 use super::widgets::{chart, icons, page};
 use crate::logic::chart::{ChartQuery, retries};
 use crate::logic::filters::write;
-use crate::logic::overview::{is_idle, is_spent};
+use crate::logic::overview::is_spent;
 use crate::logic::route::Route;
 use crate::logic::series::{percent, points, rate};
 use crate::logic::time::count;
-use crate::logic::words::{Tone, many};
+use crate::logic::words::Tone;
 pub(crate) use raise::{RaiseButton, RaiseDialog, Raising};
 
 /// A budget is "Nearly used up" above this share of its quota.
 const NEARLY_USED_THOUSANDTHS: u64 = 800;
 
 /// Budgets on a page.
-const LIMIT: usize = 50;
+const LIMIT: usize = 20;
 
 /// What the page shows.
 #[derive(Clone, Debug, PartialEq)]
 struct Data {
     budgets: BudgetList,
     statistics: Statistics,
-    /// The rules and clients whose retries were rejected within the window.
-    rejected: Vec<Whole>,
 }
 
 /// The page.
@@ -60,18 +58,18 @@ pub(crate) fn BudgetsPage(app: App) -> impl IntoView {
     }
 }
 
-/// Loads one `page` of budgets, and the statistics for the time window in `query`.
+/// Loads one `page` of budgets, and the statistics, both for the rule and client in `query`.
 async fn load(recent: Recent, query: StatisticsQuery, page: usize) -> fetch::ApiResult<Data> {
-    let by_client = StatisticsQuery { by: Some(By::Client), spans: Some(false), ..query.clone() };
-    let totals: Statistics = fetch::get(&format!("/statistics{}", write(&by_client))).await?;
-    let mut rejected = totals.wholes;
-    rejected.retain(|whole| whole.sums.over_budget > 0);
-
-    let budget_query = BudgetQuery { limit: Some(LIMIT), page: Some(page) };
+    let budget_query = BudgetQuery {
+        limit: Some(LIMIT),
+        page: Some(page),
+        rule: query.rule.clone(),
+        client: query.client.clone(),
+    };
     let budgets = fetch::get(&format!("/budgets{}", write(&budget_query))).await?;
     let statistics = recent.get(query).await?;
 
-    Ok(Data { budgets, statistics, rejected })
+    Ok(Data { budgets, statistics })
 }
 
 #[component]
@@ -88,6 +86,14 @@ fn Content(
 
     let rules_and_total =
         page::select(data, |data| (rule_names(&data.budgets), data.budgets.total));
+    // A filter shortens the list, and so does time, so the open page can cease to exist.
+    Effect::new(move |_| {
+        let (_, total) = rules_and_total.get();
+        let last_page = total.div_ceil(LIMIT).max(1);
+        if page_number.get() > last_page {
+            page_number.set(last_page);
+        }
+    });
     let buttons = move || {
         let (rules, total) = rules_and_total.get();
         let pages = (total > LIMIT).then(|| pager(page_number, total));
@@ -97,7 +103,7 @@ fn Content(
 
     view! {
         <div class="stack">
-            {part(data, move |data| table(app, &data.budgets.budgets, &data.rejected))}
+            {part(data, move |data| table(app, &data.budgets))}
             <div class="choices">{live(buttons)}</div>
             <div class="choices"><WindowChoices app route=Route::Budgets /></div>
             <ChartCard
@@ -126,7 +132,7 @@ fn pager(page_number: RwSignal<usize>, total: usize) -> AnyView {
     let current = page_number.get();
     let last = total.div_ceil(LIMIT);
     let text = format!(
-        "Page {current} of {last}, with {} budgets in all. Those that reject come first.",
+        "Page {current} of {last}, with {} budgets in all. Those with retries come first.",
         count(total as u64)
     );
     let button = |text: &'static str, to: usize| {
@@ -151,42 +157,27 @@ fn pager(page_number: RwSignal<usize>, total: usize) -> AnyView {
     .into_any()
 }
 
-/// The table of `budgets`. It hides those of idle clients, unless the client is in `rejected`: the
-/// totals of each rule and client that had retries rejected in the chosen time window.
-fn table(app: App, budgets: &[BudgetView], rejected: &[Whole]) -> AnyView {
-    if budgets.is_empty() {
+/// The table of one page of budgets.
+fn table(app: App, BudgetList { budgets, total, .. }: &BudgetList) -> AnyView {
+    if *total == 0 {
         return view! {
             <Empty
                 icon=icons::BUDGET
                 title="No retry budgets in use"
-                detail="No request in the last day matched a rule with a budget. Set retry.budget \
-                        or retry.client_budget for a rule in the filter's configuration."
+                detail="No request of the last day that this page shows had a budget. A rule gets \
+                        one from retry.budget or retry.client_budget in the filter's configuration."
             />
         }
         .into_any();
     }
 
-    let was_rejected = |budget: &BudgetView| {
-        rejected
-            .iter()
-            .any(|whole| whole.rule == budget.rule && Some(&whole.client) == budget.client.as_ref())
-    };
-    let (idle, used): (Vec<_>, Vec<_>) =
-        budgets.iter().partition(|budget| is_idle(budget) && !was_rejected(budget));
-
-    let rows = used.into_iter().map(|budget| row(app, budget)).collect_view();
-    let hidden = (!idle.is_empty()).then(|| {
-        view! {
-            <p class="faint">"Not shown: "{many(idle.len() as u64, "budget")}" of idle clients."</p>
-        }
-    });
+    let rows = budgets.iter().map(|budget| row(app, budget)).collect_view();
     let title = "Retries in the last minute";
     let heads = ["Budget", "State", "Allowed", "Rejected", "Limit"];
     view! {
         <TableCard title>
             <Table id="budgets" label=title heads numbers=2..5>{rows}</Table>
         </TableCard>
-        {hidden}
     }
     .into_any()
 }

@@ -7,14 +7,12 @@ use leptos::prelude::*;
 use crate::app::App;
 use crate::app::browser::fetch;
 use crate::app::browser::poll::Poll;
+use crate::app::browser::send_once::send_once;
 use crate::app::widgets::dialog::Dialog;
-use crate::app::widgets::fields::ReasonField;
+use crate::app::widgets::fields::{ReasonField, whole_number};
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::ChangeFailureAlert;
-
-/// Sent for a field whose text is no `u32`. It is out of range for both fields, so the server
-/// rejects it. Zero would not do: a raise of 0 retries a second ends the current raise.
-const UNPARSABLE: u32 = u32::MAX;
+use crate::logic::words::many;
 
 /// The state that a page's [`RaiseButton`]s share with its [`RaiseDialog`]: whether the dialog is
 /// open, and for which rule.
@@ -74,16 +72,15 @@ fn RaiseForm(raising: Raising, busy: RwSignal<bool>, poll: Poll) -> impl IntoVie
 
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        let per_s = per_s.get_untracked().parse().unwrap_or(UNPARSABLE);
-        let minutes = minutes.get_untracked().parse().unwrap_or(UNPARSABLE);
+        // The browser submits only whole numbers within the fields' ranges.
+        let Some(per_s) = whole_number(&per_s.get_untracked()) else { return };
+        let Some(minutes) = whole_number(&minutes.get_untracked()) else { return };
         let rule = raising.rule.get_untracked();
         let body = RaiseBudget { rule, per_s, minutes, reason: reason.get_untracked() };
 
-        busy.set(true);
-        leptos::task::spawn_local(async move {
+        send_once(busy, async move {
             let raised = fetch::post::<BudgetRaise>("/budgets/raise", &body).await;
-            // `try_set` hands the value back if the signal was dropped with its page.
-            let is_page_gone = busy.try_set(false).is_some();
+            let is_page_gone = busy.is_disposed();
             if is_page_gone {
                 return;
             }
@@ -93,13 +90,15 @@ fn RaiseForm(raising: Raising, busy: RwSignal<bool>, poll: Poll) -> impl IntoVie
             }
 
             raising.open.set(false);
-            raising
-                .app
-                .announce(format!("Raised by {per_s} retries a second for {minutes} minutes"));
+            raising.app.announce(result(&body));
             poll.refresh();
         });
     };
 
+    let action = move || {
+        let ends_raise = whole_number::<u32>(&per_s.get()) == Some(0);
+        if ends_raise { "End raise" } else { "Raise budget" }
+    };
     let alert = move || last_failure.get().map(|failure| view! { <ChangeFailureAlert failure /> });
 
     view! {
@@ -121,11 +120,22 @@ fn RaiseForm(raising: Raising, busy: RwSignal<bool>, poll: Poll) -> impl IntoVie
             <div class="buttons">
                 <button type="button" on:click=move |_| raising.open.set(false)>"Cancel"</button>
                 <button type="submit" class="primary" disabled=move || busy.get()>
-                    "Raise budget"
+                    {live(action)}
                 </button>
             </div>
         </form>
     }
+}
+
+/// What the server has done on this request.
+fn result(RaiseBudget { rule, per_s, minutes, .. }: &RaiseBudget) -> String {
+    if *per_s == 0 {
+        return format!("The budgets of {rule} are no longer raised");
+    }
+    format!(
+        "The budgets of {rule} are raised by {per_s}/s for {}",
+        many((*minutes).into(), "minute")
+    )
 }
 
 #[component]

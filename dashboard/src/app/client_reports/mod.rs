@@ -2,29 +2,26 @@
 //! An operator copies the report, or creates a link that opens it without an account.
 
 pub(crate) mod report_links;
+mod share;
 
 use latchkey_api::Named as _;
-use latchkey_api::client_reports::{
-    ClientReport, Language, ReportLink, ReportLinkInfo, ReportQuery, ShareReport,
-};
+use latchkey_api::client_reports::{ClientReport, Language, ReportLinkInfo, ReportQuery};
 use leptos::prelude::*;
 use serde::Deserialize;
 
 use super::App;
+use super::browser::fetch;
 use super::browser::location::href;
-use super::browser::poll::Poll;
-use super::browser::{dom, fetch};
 use super::widgets::confirm::{ConfirmDialog, Confirming};
-use super::widgets::copy::{CopyButton, ShellLine};
-use super::widgets::fields::{Choice, ReasonField, SelectField, TextField};
+use super::widgets::copy::CopyButton;
+use super::widgets::fields::{Choice, SelectField, TextField};
 use super::widgets::live::live;
-use super::widgets::notices::FailureAlert;
 use super::widgets::page;
 use super::widgets::page::{PageContent, part};
 use super::widgets::status::PageHeader;
-use super::widgets::times::date_and_time;
 use crate::logic::filters::{given, read, write};
 use crate::logic::route::Route;
+use share::ShareForm;
 
 /// The parameters in the page's URL. Without a client, the page asks for one.
 #[derive(Default, Deserialize)]
@@ -91,6 +88,7 @@ fn Report(app: App, query: Memo<ReportQuery>) -> impl IntoView {
     let (poll, data) = page::load(app, move || query.get(), move |query| load(app, query));
     let confirming = Confirming::new(app);
     let links = page::select(data, |data| Some(data.links.clone()));
+    let is_client_known = page::select(data, |data| data.report.requests > 0);
     let namespaces = page::select(data, |data| data.report.namespaces.clone());
 
     let languages = Language::all().map(|language| Choice::plain(language.name())).collect();
@@ -116,7 +114,7 @@ fn Report(app: App, query: Memo<ReportQuery>) -> impl IntoView {
             />
             <CopyButton app label="Copy as Markdown" what="the report" text=markdown />
         </div>
-        {app.may_change().then(|| view! { <ShareForm app poll query links /> })}
+        {app.may_change().then(|| view! { <ShareForm app poll query links is_client_known /> })}
         {live(move || report_links::table(confirming, &links.get()?))}
         <ConfirmDialog confirming poll />
     }
@@ -162,85 +160,4 @@ fn namespace_choice(app: App, query: Memo<ReportQuery>, names: &[String]) -> Opt
         }
         .into_any(),
     )
-}
-
-/// Creates a link to the report, and shows it.
-#[component]
-fn ShareForm(
-    app: App,
-    /// Refreshed after a link was created.
-    poll: Poll,
-    query: Memo<ReportQuery>,
-    /// The active links to this report. `None` until the first response.
-    links: Memo<Option<Vec<ReportLinkInfo>>>,
-) -> impl IntoView {
-    let reason = RwSignal::new(String::new());
-    let created = RwSignal::new(None::<fetch::ApiResult<ReportLink>>);
-    hide_when_revoked(created, links);
-
-    let on_submit = move |event: web_sys::SubmitEvent| {
-        event.prevent_default();
-        let ReportQuery { client, namespace, language } = query.get_untracked();
-        let body = ShareReport { client, namespace, language, reason: reason.get_untracked() };
-        leptos::task::spawn_local(async move {
-            let response = fetch::post::<ReportLink>("/report/links", &body).await;
-            // `try_set` hands the value back if the signal was dropped with its page.
-            let is_page_open = created.try_set(Some(response)).is_none();
-            if is_page_open {
-                poll.refresh();
-            }
-        });
-    };
-    let result = move || {
-        created.get().map(|response| match response {
-            Ok(link) => view! { <NewLink app link /> }.into_any(),
-            Err(failure) => view! { <FailureAlert failure /> }.into_any(),
-        })
-    };
-
-    view! {
-        <form class="acknowledge" on:submit=on_submit>
-            <ReasonField
-                reason
-                list_id="link-reasons"
-                suggestions=&["For the client's developer, ticket "]
-            />
-            <button type="submit">"Create link"</button>
-        </form>
-        {live(result)}
-    }
-}
-
-/// Hides the `created` link once it is revoked, so that nobody sends it. Revoked means that it was
-/// in `links` and no longer is: a new link is also missing there until the next poll.
-fn hide_when_revoked(
-    created: RwSignal<Option<fetch::ApiResult<ReportLink>>>,
-    links: Memo<Option<Vec<ReportLinkInfo>>>,
-) {
-    let listed_id = StoredValue::new(None::<String>);
-    Effect::new(move |_| {
-        let listed_before = listed_id.get_value();
-        listed_id.set_value(None);
-        let Some(Ok(ReportLink { id, .. })) = created.get() else { return };
-
-        let is_listed = links.get().unwrap_or_default().iter().any(|link| link.id == id);
-        if is_listed {
-            listed_id.set_value(Some(id));
-        } else if listed_before == Some(id) {
-            created.set(None);
-        }
-    });
-}
-
-#[component]
-fn NewLink(app: App, link: ReportLink) -> impl IntoView {
-    view! {
-        <div role="status" id="link">
-            <ShellLine app label="Link" text=dom::root() + &link.path />
-            <p class="faint">
-                "It needs no account, but its reader must be able to reach this server. It ends on "
-                {date_and_time(link.expires_at_us)}"."
-            </p>
-        </div>
-    }
 }

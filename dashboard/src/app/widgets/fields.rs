@@ -86,6 +86,14 @@ fn option(Choice { value, text }: Choice, selected: TextProp) -> AnyView {
     view! { <option value=value prop:selected=is_selected>{text}</option> }.into_any()
 }
 
+/// The whole number in the `text` of a number field, if it fits into `T`. Browsers accept `20.0`
+/// and `2e1` as 20, and hand them over as they were typed.
+pub(crate) fn whole_number<T: TryFrom<u64>>(text: &str) -> Option<T> {
+    let number = js_sys::parse_float(text);
+    let is_whole = number >= 0.0 && number.fract() == 0.0;
+    if is_whole { T::try_from(number as u64).ok() } else { None }
+}
+
 /// Common reasons to change a key.
 pub(crate) const REASONS: [&str; 4] = [
     "The service has no record of this request",

@@ -43,7 +43,8 @@ pub(crate) fn run(arguments: &BudgetsArguments) -> Result<(), Failure> {
     let BudgetsArguments { page, raise, per_s, minutes, reason, watched } = arguments;
     let client = Client::new(&watched.server)?;
     let Some(rule) = raise.clone() else {
-        return client.show("/budgets", &BudgetQuery { page: *page, limit: None }, list);
+        let query = BudgetQuery { page: *page, ..BudgetQuery::default() };
+        return client.show("/budgets", &query, list);
     };
 
     let per_s = per_s.unwrap_or(0);

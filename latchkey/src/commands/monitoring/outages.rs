@@ -2,6 +2,7 @@
 //! wait for a retry.
 
 use latchkey_api::outages::{Outage, OutageList, OutageQuery};
+use latchkey_api::text::many;
 
 use crate::commands::shared::arguments::WindowArguments;
 use crate::commands::shared::failure::Failure;
@@ -18,7 +19,7 @@ pub(crate) fn run(
     Client::new(&watched.server)?.show("/outages", &query, |OutageList { outages, total }| {
         print(&outages.iter().map(card).collect::<Vec<_>>().join("\n"));
         if total == 0 {
-            print_aside(&format!("No outages in the last {minutes} minutes.\n"));
+            print_aside(&format!("No outages in the last {}.\n", many(minutes, "minute")));
         } else if total > outages.len() {
             print_aside(&format!("These are the latest {} of {total} outages.\n", outages.len()));
         }

@@ -56,7 +56,7 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     }
     if let Some(first) = unreadable.first() {
         problems.push(format!(
-            "{} keys are unreadable, such as {first}. Their retries get 503. \
+            "Unreadable keys: {}, such as {first}. Their retries get 503. \
              `latchkey store restore` replaces those that a backup has.",
             unreadable.len()
         ));

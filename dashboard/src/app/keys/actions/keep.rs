@@ -4,11 +4,12 @@ use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::retention::KEEP_DAYS_MAX;
 use leptos::prelude::*;
 
+use crate::app::widgets::fields::whole_number;
 use crate::app::widgets::times::date_and_time;
 
 /// The days in `text`, if a key can be kept for so long.
 pub(super) fn valid_days(text: &str) -> Option<u32> {
-    text.trim().parse().ok().filter(|days| (1..=KEEP_DAYS_MAX).contains(days))
+    whole_number(text).filter(|days| (1..=KEEP_DAYS_MAX).contains(days))
 }
 
 /// When the first of `keys` expires, and the field for the days.

@@ -6,6 +6,7 @@ use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::operations::SuppliedResponse;
 use leptos::prelude::*;
 
+use crate::app::widgets::fields::whole_number;
 use crate::app::widgets::live::live;
 
 /// What is in the fields.
@@ -39,9 +40,7 @@ impl Supplied {
 
     /// The status, if it is valid.
     pub(super) fn number(self) -> Option<u16> {
-        self.status
-            .with(|text| text.trim().parse().ok())
-            .filter(|status| (200..600).contains(status))
+        self.status.with(|text| whole_number(text)).filter(|status| (200..600).contains(status))
     }
 
     fn is_redirect(self) -> bool {
@@ -60,7 +59,7 @@ impl Supplied {
     /// The status, and the response if there is one.
     pub(crate) fn result(self) -> (u16, Option<SuppliedResponse>) {
         // The server rejects an invalid status.
-        let status = self.status.get_untracked().trim().parse().unwrap_or(0);
+        let status = whole_number(&self.status.get_untracked()).unwrap_or(0);
         if !self.replays.get_untracked() {
             return (status, None);
         }

@@ -4,6 +4,7 @@
 use latchkey_api::overview::status::FindingKind;
 use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::{Sums, Whole};
+use latchkey_api::text::many;
 use latchkey_core::config::Rule;
 
 use super::facts::{Facts, known};
@@ -27,8 +28,8 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
         let sums = last_hour(facts, |whole| whole.rule == *name)?;
         has_requests |= sums.first_executions + sums.observed.requests > 0;
         let what = format!(
-            "{} requests under the rule {name} ended without a known result in the last hour.",
-            sums.unknown_results
+            "{} under the rule {name} ended without a known result in the last hour.",
+            many(sums.unknown_results, "request")
         );
 
         // Retries of one stuck key get this error too, so count only as many as there were attempts
