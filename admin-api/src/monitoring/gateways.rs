@@ -1,23 +1,28 @@
-//! Lists the gateways that have called this server, which needs no store. It also tells the status
-//! page whether a rollout is stuck, and which gateways have ended without a successor.
+//! Lists the gateways that have called this server, which needs no store, or those of all servers.
+//! It also tells the status page whether a rollout is stuck, and which gateways have ended without
+//! a successor.
 //!
 //! A gateway is an Envoy, and `node` is its name. Each of its workers calls the servers on its own,
 //! and is *live* if it has called lately.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
+use futures_util::TryFutureExt as _;
 use latchkey_api::gateways::{GatewayList, GatewayQuery, GatewayRule, GatewayWorker};
+use latchkey_core::time::DAY_S;
 use latchkey_state::endpoint::{GATEWAY_LIVE, GatewaySeen};
 use latchkey_state::statistics::WorkerActivity;
 
+use super::evidence::Evidence;
 use super::fleet;
 use crate::Admin;
 use crate::auth::extract::Viewer;
+use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 
@@ -38,14 +43,70 @@ pub(crate) async fn list(
 ) -> ApiResult<Json<GatewayList>> {
     let scope = actor.sees();
     if query.all_servers == Some(true) {
-        let mut workers = fleet::read(&admin, &scope).await?.unwrap_or_default();
-        workers.sort_by(|one, other| (&one.node, &one.worker).cmp(&(&other.node, &other.worker)));
-        return Ok(Json(describe(workers)));
+        return Ok(Json(of_all_servers(&admin, &scope).await?));
     }
+    Ok(Json(describe(own_workers(&admin, &scope))))
+}
 
+fn own_workers(admin: &Admin, scope: &Scope) -> Vec<GatewaySeen> {
     let mut workers = admin.endpoint.gateways().list();
     workers.retain(|worker| scope.has(&worker.namespace));
-    Ok(Json(describe(workers)))
+    workers
+}
+
+async fn of_all_servers(admin: &Admin, scope: &Scope) -> ApiResult<GatewayList> {
+    let (shared, evidence) =
+        tokio::try_join!(fleet::read(admin, scope).err_into(), Evidence::read(admin, scope))?;
+    let mut shared = shared.unwrap_or_default();
+    shared.sort_by(|one, other| (&one.node, &one.worker).cmp(&(&other.node, &other.worker)));
+
+    // Servers share a worker only for minutes. This server remembers its own ones for a day.
+    let shared_ids: BTreeSet<_> = shared.iter().map(|worker| &worker.worker).collect();
+    let mut known = own_workers(admin, scope);
+    known.retain(|worker| !shared_ids.contains(&worker.worker));
+    known.extend(shared.iter().cloned());
+    let mut silent_workers: Vec<_> =
+        not_restarted(&known).into_iter().cloned().map(describe_worker).collect();
+
+    // The statistics outlast a server's restart, but have only the name of a gateway. The status
+    // reads them too, so each gateway that it calls silent is listed.
+    for silent in evidence.silent_gateways(&shared, DAY_S) {
+        if silent_workers.iter().all(|worker| worker.node != silent.gateway) {
+            silent_workers.push(GatewayWorker {
+                node: silent.gateway.to_owned(),
+                namespace: silent.namespace.to_owned(),
+                silent_s: evidence.now_s.saturating_sub(silent.since_s),
+                ..GatewayWorker::default()
+            });
+        }
+    }
+    silent_workers
+        .sort_by(|one, other| (&one.node, &one.worker).cmp(&(&other.node, &other.worker)));
+
+    Ok(GatewayList { silent_workers, ..describe(shared) })
+}
+
+/// The silent `workers` in whose place no worker with the same name has started. Replicas often
+/// share a name, so each new worker replaces only one.
+fn not_restarted(workers: &[GatewaySeen]) -> Vec<&GatewaySeen> {
+    let mut newest_first = Vec::from_iter(workers);
+    newest_first.sort_by_key(|worker| Reverse(worker.first_seen));
+    let mut successors = BTreeMap::<_, VecDeque<&GatewaySeen>>::new();
+    for worker in newest_first {
+        successors.entry((&worker.namespace, &worker.node)).or_default().push_back(worker);
+    }
+
+    let mut silent: Vec<_> = workers.iter().filter(|worker| !is_live(worker)).collect();
+    silent.sort_by_key(|worker| Reverse(worker.last_seen));
+    silent.retain(|ended| {
+        let successors = successors.entry((&ended.namespace, &ended.node)).or_default();
+        let restart = successors.pop_front_if(|newest| {
+            newest.first_seen > ended.first_seen
+                && newest.first_seen + Duration::from_secs(HANDOVER_S) >= ended.last_seen
+        });
+        restart.is_none()
+    });
+    silent
 }
 
 pub(super) fn is_live(worker: &GatewaySeen) -> bool {
@@ -54,7 +115,8 @@ pub(super) fn is_live(worker: &GatewaySeen) -> bool {
 
 pub(super) fn describe(seen: Vec<GatewaySeen>) -> GatewayList {
     let rules = rules(&seen);
-    GatewayList { workers: seen.into_iter().map(describe_worker).collect(), rules }
+    let workers = seen.into_iter().map(describe_worker).collect();
+    GatewayList { workers, rules, silent_workers: Vec::new() }
 }
 
 fn describe_worker(seen: GatewaySeen) -> GatewayWorker {
@@ -208,34 +270,56 @@ mod tests {
 
     const NOW_S: u64 = 1_000;
 
-    /// How many gateways are silent. Each worker has its name, start and end. Only those that have ended had requests.
-    fn silent(workers: &[(&str, u64, u64)]) -> usize {
+    /// A worker with this gateway's name, start and end.
+    fn worker(&(node, start_s, end_s): &(&str, u64, u64)) -> GatewaySeen {
         let instant =
             |at_s: u64| tokio::time::Instant::now().into_std() - Duration::from_secs(NOW_S - at_s);
+        let rule = if node == "hooks" { "events" } else { "payments" };
+        GatewaySeen {
+            node: node.to_owned(),
+            worker: String::new(),
+            filter_version: String::new(),
+            configuration_hash: String::new(),
+            namespace: String::new(),
+            rules: Some(Arc::new(RuleModes {
+                enforcing: vec![rule.to_owned()],
+                ..RuleModes::default()
+            })),
+            revision: RevisionState::default(),
+            executions_in_flight: 0,
+            last_seen: instant(end_s),
+            first_seen: instant(start_s),
+        }
+    }
+
+    /// How many gateways are silent. Only the workers that have ended had requests.
+    fn silent(workers: &[(&str, u64, u64)]) -> usize {
         let mut ended = Vec::new();
-        let mut fleet = Vec::new();
         for &(node, start_s, end_s) in workers {
             if end_s < NOW_S {
                 ended.push((node, WorkerActivity::from([start_s + 5, end_s, end_s, 100])));
             }
-            let rule = if node == "hooks" { "events" } else { "payments" };
-            fleet.push(GatewaySeen {
-                node: node.to_owned(),
-                worker: String::new(),
-                filter_version: String::new(),
-                configuration_hash: String::new(),
-                namespace: String::new(),
-                rules: Some(Arc::new(RuleModes {
-                    enforcing: vec![rule.to_owned()],
-                    ..RuleModes::default()
-                })),
-                revision: RevisionState::default(),
-                executions_in_flight: 0,
-                last_seen: instant(end_s),
-                first_seen: instant(start_s),
-            });
         }
+        let fleet: Vec<_> = workers.iter().map(worker).collect();
         without_successor(ended.into_iter(), fleet.iter(), NOW_S).len()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_worker_is_listed_unless_a_new_one_with_its_name_has_replaced_it() {
+        for (what, others, expected) in [
+            ("alone", vec![], 1),
+            ("a restart", vec![("a", 700, NOW_S)], 0),
+            ("a handover", vec![("a", 490, NOW_S)], 0),
+            ("two restarts", vec![("a", 510, 700), ("a", 710, NOW_S)], 0),
+            ("a restart that ends too", vec![("a", 510, 700)], 1),
+            ("an older replica", vec![("a", 0, NOW_S)], 1),
+            ("a newer replica", vec![("a", 300, NOW_S)], 1),
+            ("one restart for two replicas", vec![("a", 0, 600), ("a", 700, NOW_S)], 1),
+            ("a new name", vec![("b", 490, NOW_S)], 1),
+        ] {
+            let workers: Vec<_> = others.iter().chain(&[("a", 0, 500)]).map(worker).collect();
+            assert_eq!(not_restarted(&workers).len(), expected, "{what}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -14,7 +14,8 @@ pub const WORKER_SILENCE_MAX_S: u64 = 14;
 #[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
 #[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
 pub struct GatewayQuery {
-    /// List those that have called any server in the last 15 minutes. That needs the store.
+    /// List those that have called any server in the last 15 minutes, and `silent_workers`. That needs the
+    /// store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub all_servers: Option<bool>,
 }
@@ -61,6 +62,11 @@ pub struct GatewayList {
     /// The rules of the live workers, sorted by name.
     #[serde(default)]
     pub rules: Vec<GatewayRule>,
+    /// Only with `all_servers`: the workers that have stopped calling in the last day, and were not restarted,
+    /// sorted by node. If only the statistics remember a gateway, its one entry has an empty `worker`,
+    /// `filter_version` and `configuration_hash`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silent_workers: Vec<GatewayWorker>,
 }
 
 /// A rule in one mode. During a rollout, a rule can be listed with both modes.

@@ -26,8 +26,12 @@ pub struct Outage {
     pub from_s: u64,
     /// When it ended, or when the last attempt failed, rounded up.
     pub to_s: u64,
-    /// Whether it goes on.
+    /// Whether it goes on. Only a success ends it.
     pub ongoing: bool,
+    /// Whether it goes on only because no recovery was seen: attempts have stopped failing, but none has
+    /// succeeded.
+    #[serde(default)]
+    pub is_quiet: bool,
     /// Attempts that the service answered with 429 or 5xx, or not at all.
     pub upstream_errors: u64,
     /// Requests that did not reach the service.
@@ -51,7 +55,8 @@ pub struct Outage {
     pub keys_until_us: Option<u64>,
     /// The ten clients with the most of these keys.
     pub clients: Vec<WaitingClient>,
-    /// Whether the rule's budgets still reject retries.
+    /// Whether the rule's budgets still reject retries. Once the outage is over, only clients that still retry
+    /// its keys count.
     pub is_limited: bool,
     /// All of this in sentences.
     pub summary: Vec<String>,
@@ -101,6 +106,9 @@ impl Outage {
         let to = clock(self.to_s);
         match (rule.is_empty(), self.ongoing) {
             (true, _) => format!("Latchkey was unavailable until {to}"),
+            (false, true) if self.is_quiet => {
+                format!("No recovery seen: {rule} went down at {from}, and last failed at {to}")
+            }
             (false, true) => format!("{rule} has been down since {from}"),
             (false, false) => format!("{rule} was down from {from} to {to}"),
         }

@@ -1,8 +1,9 @@
-//! The dashboard's "Gateways" page: the Envoy proxies with Latchkey's filter that have called this
+//! The dashboard's "Gateways" page: the Envoy proxies with Latchkey's filter that have called any
 //! server.
 //!
 //! Each worker thread of an Envoy calls on its own, so the API lists workers, and `node` names
-//! their gateway. A worker is *live* if it has called in the last minute.
+//! their gateway. A worker is *live* if it has called in the last minute. Replicas can share a
+//! name, so a gateway's silent workers get a row of their own.
 
 use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
 use leptos::prelude::*;
@@ -29,11 +30,13 @@ const US_PER_S: u64 = 1_000_000;
 /// The page.
 #[component]
 pub(crate) fn GatewaysPage(app: App) -> impl IntoView {
-    let (poll, list) = page::load(app, || (), |()| fetch::get::<GatewayList>("/gateways"));
+    let load = |()| fetch::get::<GatewayList>("/gateways?all_servers=true");
+    let (poll, list) = page::load(app, || (), load);
     view! {
         <PageHeader app poll title="Gateways" />
         <p class="lead">
-            "Only the gateways that have called this server. The overview covers all servers."
+            "The gateways of all servers. If a name is both silent and live, one of its replicas \
+             has stopped, or Envoy has replaced a listener."
         </p>
         <PageContent poll><Content list /></PageContent>
     }
@@ -41,27 +44,40 @@ pub(crate) fn GatewaysPage(app: App) -> impl IntoView {
 
 #[component]
 fn Content(list: page::Data<GatewayList>) -> impl IntoView {
-    let has_workers = page::select(list, |list| !list.workers.is_empty());
+    let has_workers =
+        page::select(list, |list| !list.workers.is_empty() || !list.silent_workers.is_empty());
     live(move || if has_workers.get() { table(list) } else { no_gateways() })
 }
 
 fn no_gateways() -> AnyView {
-    let detail = "A gateway connects when its Envoy starts. If one is missing, make sure that its \
-                  filter has this server's address and token. `latchkey check` finds mistakes in a \
-                  configuration.";
+    let detail = "A running gateway calls every 10 seconds. If one is still missing after that, \
+                  make sure that its filter has this server's address and token. `latchkey check` \
+                  finds mistakes in a configuration.";
     view! { <Empty icon=icons::GATEWAY title="No gateways yet" detail /> }.into_any()
 }
 
 fn table(list: page::Data<GatewayList>) -> AnyView {
-    let heads = ["Gateway", "Last seen", "Running at last call", "Filter version", "Configuration"];
+    let heads = [
+        "Gateway",
+        "Last seen",
+        "Workers",
+        "Running at last call",
+        "Filter version",
+        "Configuration",
+    ];
     let rows = part(list, |list| {
-        // The server sorts workers by node, so each chunk is one gateway.
-        list.workers.chunk_by(|one, next| one.node == next.node).map(row).collect_view()
+        let live = list.workers.iter().filter(|worker| worker.live);
+        let workers: Vec<_> = list.silent_workers.iter().chain(live).collect();
+        // The server sorts both lists by node, so each chunk is one row.
+        let is_same_row = |one: &&GatewayWorker, next: &&GatewayWorker| {
+            one.node == next.node && one.live == next.live
+        };
+        workers.chunk_by(is_same_row).map(row).collect_view()
     });
     view! {
         {part(list, |list| differences(&fleet(list)))}
         {part(list, |list| modes(&list.rules))}
-        <Table id="gateways" label="Gateways" heads numbers=2..3>{rows}</Table>
+        <Table id="gateways" label="Gateways" heads numbers=2..4>{rows}</Table>
     }
     .into_any()
 }
@@ -107,15 +123,14 @@ fn differences(fleet: &Fleet) -> Option<AnyView> {
     Some(view! { <Notice tone=Tone::Warn title detail /> }.into_any())
 }
 
-/// The row of one gateway, summed over its `workers`. A restart leaves the old workers in the list,
-/// so silent workers count only if none is live.
-fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
+/// The row of one gateway, summed over its live or its silent `workers`.
+fn row(workers: &[&GatewayWorker]) -> Option<AnyView> {
     let latest = workers.iter().min_by_key(|worker| worker.silent_s)?;
 
     let mut running = 0;
     let mut versions = Vec::new();
     let mut hashes = Vec::new();
-    for worker in workers.iter().filter(|worker| worker.live == latest.live) {
+    for worker in workers {
         running += u64::from(worker.executions_in_flight);
         add_once(&mut versions, worker.filter_version.as_str());
         add_once(
@@ -126,11 +141,15 @@ fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
 
     let (tone, text) = if latest.live { (Tone::Good, "Live") } else { (Tone::Warn, "Silent") };
     let ago = format!(" {} ago", time::span(latest.silent_s.saturating_mul(US_PER_S)));
+    // Of a gateway that stopped long ago, servers may know only the name.
+    let number =
+        |number| if latest.worker.is_empty() { String::new() } else { time::count(number) };
     let row = view! {
         <tr>
             <th scope="row">{latest.node.clone()}</th>
             <td><Badge text tone />{ago}</td>
-            <NumberCell label="Running at last call" text=time::count(running) />
+            <NumberCell label="Workers" text=number(workers.len() as u64) />
+            <NumberCell label="Running at last call" text=number(running) />
             <TextCell label="Filter version" text=versions.join(", ") />
             <TextCell label="Configuration" text=hashes.join(", ") />
         </tr>

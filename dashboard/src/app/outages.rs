@@ -154,6 +154,8 @@ fn waiting_clients(app: App, outage: Outage) -> Option<AnyView> {
 struct Actions {
     rule: String,
     from_s: u64,
+    /// `None` while the outage goes on.
+    to_s: Option<u64>,
     /// Whether a retry budget has rejected retries, so that the card offers to raise it.
     has_budget: bool,
 }
@@ -161,7 +163,8 @@ struct Actions {
 impl Actions {
     fn of(outage: &Outage) -> Self {
         let has_budget = outage.over_budget > 0 || outage.is_limited;
-        Self { rule: outage.rule.clone(), from_s: outage.from_s, has_budget }
+        let to_s = (!outage.ongoing).then_some(outage.to_s);
+        Self { rule: outage.rule.clone(), from_s: outage.from_s, to_s, has_budget }
     }
 
     fn view(self, raising: Raising) -> AnyView {
@@ -171,7 +174,7 @@ impl Actions {
 
         let rule = Some(self.rule).filter(|rule| !rule.is_empty());
         let from = Some(self.from_s.saturating_sub(CHART_LEAD_S));
-        let chart = write(&ChartQuery { rule, from, ..ChartQuery::default() });
+        let chart = write(&ChartQuery { rule, from, to: self.to_s, ..ChartQuery::default() });
 
         view! {
             <a class="button small" href=href(&Route::Conflicts, &chart)>"Rejected requests"</a>

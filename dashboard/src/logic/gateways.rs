@@ -68,7 +68,7 @@ pub(crate) mod tests {
             ..GatewayWorker::default()
         };
         let workers = vec![worker("a", "x", true), worker("b", "y", true), worker("c", "z", false)];
-        let sums = fleet(&GatewayList { workers, rules: Vec::new() });
+        let sums = fleet(&GatewayList { workers, rules: Vec::new(), silent_workers: Vec::new() });
         assert_eq!((sums.gateways, sums.workers, sums.silent), (2, 2, 1));
         assert_eq!((sums.executions, sums.configurations, sums.versions), (4, 2, 1));
     }

@@ -18,7 +18,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         FindingKind::Outage => (
             "At least ten of a rule's attempts fail, and at least half, and retries do not make up \
              for that.",
-            "Repair the service. The finding ends once requests succeed again.",
+            "Repair the service. Only a success ends the finding, also if no more requests come.",
         ),
         FindingKind::Unavailable => (
             "This server cannot write to the store. Or gateways have reported requests that could \
@@ -79,7 +79,8 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "A retry budget rejects retries, although its service works. The finding names the \
              client with most of them.",
             "Raise the budget with `latchkey budgets`, or ask that client to retry less. The \
-             finding ends after a minute without a rejection.",
+             finding names a raise, and ends after a minute without a rejection, or sooner after a \
+             raise.",
         ),
         FindingKind::Gateways => (
             "A gateway has [fallen silent](status.md#silent-gateways), none has called any server \

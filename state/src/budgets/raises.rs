@@ -50,8 +50,14 @@ impl Raises {
     /// The retry budget's temporary increase, if one is active at `now`.
     #[must_use]
     pub fn of(&self, id: &AccountId, now: StoreTime) -> Option<Raise> {
+        self.of_rule(&id.namespace, &id.rule, now)
+    }
+
+    /// The temporary increase of all budgets of a rule, if one is active at `now`.
+    #[must_use]
+    pub fn of_rule(&self, namespace: &str, rule: &str, now: StoreTime) -> Option<Raise> {
         self.0
-            .get(&key(&id.namespace, &id.rule))
+            .get(&key(namespace, rule))
             .copied()
             .filter(|raise| raise.per_s > 0 && raise.until_us > now.0)
     }

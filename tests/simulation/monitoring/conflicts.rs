@@ -85,7 +85,16 @@ async fn play(fields: &Value, key: &str, end: End) -> Whole {
     site.send(1, pay("other").with_body(&json!({"order": "1002"}))).await;
     site.loses_replies = false;
     site.pass(20).await;
-    site.only_whole().await
+
+    let whole = site.only_whole().await;
+    if end == End::Paid {
+        let report: ClientReport = site.get("/report?client=shop").await;
+        let have_waited = fields["on_conflict"]["wait"].is_object();
+        let markdown = report.markdown;
+        assert_eq!(markdown.contains("Waited: 4 requests"), have_waited, "{markdown}");
+        assert_eq!(markdown.contains("Waited"), have_waited, "{markdown}");
+    }
+    whole
 }
 
 #[tokio::test(start_paused = true)]
@@ -187,7 +196,9 @@ async fn the_retry_of_an_observed_key_is_at_no_time_a_replay() {
     }
     site.pass(10).await;
     let report: ClientReport = site.get("/report?client=shop").await;
-    assert!(report.markdown.contains(" 0 got the response"), "{}", report.markdown);
+    for part in [" 0 got the response", " 25 repeated a request whose response we had not kept"] {
+        assert!(report.markdown.contains(part), "{}", report.markdown);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -338,6 +338,52 @@ async fn while_attempts_keep_failing_only_a_success_ends_an_outage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_outage_needs_a_person_until_a_success_however_long_nobody_calls() {
+    let mut api = Api::open().await;
+    api.healthy(3).await;
+    for _ in 0..15 {
+        api.send("acme", "refused").await;
+    }
+    for seconds in [6 * 60, 65 * 60] {
+        api.site.pass(seconds).await;
+        let findings = api.findings().await;
+        assert!(findings[0].text.starts_with("No recovery seen"), "{findings:?}");
+    }
+
+    api.send("acme", SUCCESS).await;
+    api.site.pass(20).await;
+    assert_eq!((api.outages().await, api.findings().await), (vec![false], vec![]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_finding_ends_with_its_outage_unless_errors_go_on() {
+    for (afterwards, stays) in [(SUCCESS, false), ("503", true)] {
+        let mut api = Api::open().await;
+        api.healthy(63).await;
+        api.partners(30, 1, "refused").await;
+        api.partners(30, 4, afterwards).await;
+        assert_eq!(api.outages().await, [false], "{afterwards}");
+        assert_eq!(api.urgent().await.is_some(), stays, "{afterwards}");
+        assert_eq!(api.findings().await.is_empty(), !stays, "{afterwards}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_partial_outage_the_finding_says_that_requests_succeed_again() {
+    let mut api = Api::open().await;
+    api.healthy(60).await;
+    for _ in 0..120 {
+        api.send("acme", "refused").await;
+        api.partners(1, 2, "refused").await;
+    }
+    api.healthy(30).await;
+    let findings = api.findings().await;
+    assert!(findings[0].remedy.starts_with("The outage has ended"), "{findings:?}");
+    api.healthy(60).await;
+    assert_eq!(api.findings().await, []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn everybodys_incident_is_blamed_neither_on_the_busiest_client_nor_on_the_last_to_recover() {
     for answer in ["503", "404"] {
         let mut api = Api::open().await;

@@ -1,5 +1,6 @@
 //! One of two gateways stops. Whether that needs a person depends on what becomes of its payments.
 
+use latchkey_api::gateways::GatewayList;
 use latchkey_api::overview::status::{FindingKind, Status};
 use serde_json::json;
 
@@ -93,4 +94,23 @@ async fn a_removed_gateway_is_not_missed_when_traffic_falls_later() {
     pay(&mut site, 90, &[(1, "shop"), (1, "shop")]).await;
     pay(&mut site, 200, &[(1, "shop")]).await;
     assert!(!is_missed(&site).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_replica_is_named_as_one_and_stays_listed_next_to_the_live_one() {
+    let mut site = two_gateways().await;
+    pay(&mut site, 60, &[(0, "shop"), (1, "shop")]).await;
+    site.stopped.insert(0);
+    pay(&mut site, 90, &[(1, "shop")]).await;
+    let status: Status = site.get("/status").await;
+    assert!(status.findings[0].text.starts_with("A replica of the gateway"), "{status:?}");
+
+    // After 20 minutes, only the statistics remember it.
+    for seconds in [0, 20 * 60] {
+        site.pass(seconds).await;
+        let list: GatewayList = site.get("/gateways?all_servers=true").await;
+        let [silent] = &list.silent_workers[..] else { panic!("{list:?}") };
+        assert!(list.workers.iter().any(|worker| worker.live && worker.node == silent.node));
+        assert!(silent.silent_s >= 90 + seconds, "{silent:?}");
+    }
 }

@@ -391,6 +391,25 @@ async fn a_spent_budget_names_its_client() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_spent_budget_names_its_raise_and_ends_with_its_rejections() {
+    let fields = json!({"retry": {"client_budget": {"ratio": 0.001, "min_per_s": 0}}});
+    let mut shop = Shop::with_rule(&fields).await;
+    for _ in 0..20 {
+        shop.second(&|number| vec![payment(number), payment(0).with("x-answer", "429")]).await;
+    }
+    shop.site.server.endpoint.budgets().flush().await.unwrap();
+    let raise = json!({"rule": "payments", "per_s": 20, "minutes": 5, "reason": "it is back"});
+    shop.site.server.api(&shop.site.token, "/budgets/raise", Some(raise)).await;
+    let findings = shop.status().await.findings;
+    assert!(findings[0].text.contains("although it is raised by 20/s until"), "{findings:?}");
+
+    shop.site.pass(20).await;
+    let Status { findings, notes, .. } = shop.status().await;
+    assert_eq!(findings, []);
+    assert!(notes.iter().any(|note| note.text.ends_with("no longer reject retries")), "{notes:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn under_a_fixed_client_a_broken_pod_is_urgent_and_a_limited_bot_is_not() {
     for (answer, is_urgent) in [("503", true), ("429", false)] {
         let mut shop =

@@ -22,6 +22,7 @@ mod results;
 mod rights;
 mod settlements;
 mod sign_in;
+mod silence;
 mod stand;
 #[path = "../gateway/programs/client_libraries/tools.rs"]
 #[expect(dead_code, reason = "clients in other languages need the rest")]

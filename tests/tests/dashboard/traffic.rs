@@ -27,6 +27,22 @@ const LOAD: [u8; 24] = [
 /// When the service of `payments` was slow and clients retried, in minutes before now.
 const INCIDENT: Range<u64> = 1_010..1_070;
 
+/// What counts for a request that succeeds.
+pub(super) const SUCCEEDED: [Statistic; 4] = [
+    Statistic::FirstExecutions,
+    Statistic::Completions,
+    Statistic::Result(RequestResult::Executed),
+    Statistic::Succeeded,
+];
+
+/// What counts for a request that does not reach the service.
+pub(super) const NOT_SENT: [Statistic; 4] = [
+    Statistic::FirstExecutions,
+    Statistic::Failures,
+    Statistic::NotSent,
+    Statistic::Result(RequestResult::UpstreamUnavailable),
+];
+
 /// Fills the last 24 hours in the Redis at `address`.
 pub(super) async fn fill_day(address: SocketAddr) -> anyhow::Result<()> {
     let url: StoreUrl = format!("redis://{address}").parse().map_err(anyhow::Error::msg)?;
@@ -72,14 +88,27 @@ pub(super) async fn fill_day(address: SocketAddr) -> anyhow::Result<()> {
 
 /// Gives each of `rules` an outage that ended half an hour ago.
 pub(super) async fn fill_past_outages(address: SocketAddr, rules: &[&str]) -> anyhow::Result<()> {
+    for &rule in rules {
+        fill(address, [rule, "acme"], 30 * 60, &NOT_SENT, 100).await?;
+        fill(address, [rule, "acme"], 29 * 60, &SUCCEEDED, 1).await?;
+    }
+    Ok(())
+}
+
+/// Adds `requests` of a rule and client that came `ago_s` ago. Each counts under all of `counted`.
+pub(super) async fn fill(
+    address: SocketAddr,
+    [rule, client]: [&str; 2],
+    ago_s: u64,
+    counted: &[Statistic],
+    requests: u64,
+) -> anyhow::Result<()> {
     let url: StoreUrl = format!("redis://{address}").parse().map_err(anyhow::Error::msg)?;
     let driver = latchkey_state::open(&url.patient()).await?;
-    let down_at_s = driver.moment().now.0 / 1_000_000 - 30 * 60;
+    let at_s = driver.moment().now.0 / 1_000_000 - ago_s;
     let statistics = Statistics::default();
-    for rule in rules.iter().copied() {
-        for what in [Statistic::FirstExecutions, Statistic::UpstreamErrors] {
-            statistics.add(down_at_s, ["demo", rule, "acme"], what, 100);
-        }
+    for what in counted {
+        statistics.add(at_s, ["demo", rule, client], *what, requests);
     }
     Ok(statistics.flush(&driver).await?)
 }

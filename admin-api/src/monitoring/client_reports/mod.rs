@@ -14,6 +14,7 @@ use axum::response::Html;
 use axum::{Extension, Json};
 use latchkey_api::client_reports::{ClientReport, ReportQuery};
 use latchkey_api::problem::Code;
+use latchkey_api::statistics::{By, HISTORY_MINUTES};
 use serde::Deserialize;
 
 use crate::Admin;
@@ -22,6 +23,7 @@ use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 use crate::http::visitor::Visitor;
+use crate::statistics::MINUTES_MAX;
 use crate::time_text::date_and_time;
 
 /// Where links lead. Their secret is in the query, which the server does not log.
@@ -94,7 +96,20 @@ async fn read(admin: &Admin, scope: &Scope, query: &ReportQuery) -> ApiResult<Cl
     };
     let reports = admin.endpoint.client_reports();
     let history = reports.of_client(&admin.driver, &query.client, is_wanted).await?;
-    Ok(report::report(query, &history, namespaces))
+    let is_listed = !history.days.is_empty() || is_listed(admin, scope, &query.client).await?;
+    Ok(report::report(query, &history, namespaces, is_listed))
+}
+
+/// Whether the statistics have `client`. Servers store them every second, so they can have a client
+/// whose history is not stored yet, or was lost.
+async fn is_listed(admin: &Admin, scope: &Scope, client: &str) -> ApiResult<bool> {
+    for minutes in [MINUTES_MAX, HISTORY_MINUTES] {
+        let wholes = admin.statistics.wholes(scope, By::Client, minutes).await?;
+        if wholes.iter().any(|whole| whole.client == client) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The namespaces of `scope` that have a client with this name.

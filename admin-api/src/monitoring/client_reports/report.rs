@@ -2,11 +2,12 @@
 //! fix the client.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use latchkey_api::Named as _;
 use latchkey_api::client_reports::{ClientReport, Language, Rejected, ReportQuery};
 use latchkey_api::keys::retention::DAY_US;
-use latchkey_api::results::label;
+use latchkey_api::results::{RequestResult, label};
 use latchkey_api::statistics::Sums;
 use latchkey_api::text::{count, many};
 use latchkey_state::reports::client_reports::{Example, HISTORY_DAYS, History, IDLE_DAYS};
@@ -17,13 +18,14 @@ use super::document::Document;
 use crate::time_text::date_and_time;
 
 /// The report from the client's stored `history`. `namespaces` are those that have a client with
-/// this name, and are only passed on.
+/// this name, and are only passed on. `is_listed` says whether the statistics have this client.
 pub(super) fn report(
     ReportQuery { client, language, .. }: &ReportQuery,
     history: &History,
     namespaces: Vec<String>,
+    is_listed: bool,
 ) -> ClientReport {
-    let mut sums = sums_of_all_days(history);
+    let mut sums = sums_of(history.days.values());
 
     // The causes that this client has met, each with its number of requests.
     let all_causes: Vec<_> = causes().collect();
@@ -44,11 +46,16 @@ pub(super) fn report(
     let mut text = Document::default();
     let name = if client.is_empty() { "anonymous clients" } else { client };
     text.heading(2, &format!("Requests of {name}"));
-    text.paragraph(&overall(&sums, requests, rejected));
+    if requests == 0 {
+        text.paragraph(&without_requests(is_listed));
+    } else {
+        text.paragraph(&overall(&sums, requests, rejected));
+    }
     for (cause, n) in &causes {
         let examples = history.examples.get(&cause.statistic.position());
         explain(&mut text, cause, *n, examples.map_or(&[], Vec::as_slice));
     }
+    explain_waits(&mut text, history);
     if !causes.is_empty() {
         by_day(&mut text, history, &causes);
         text.heading(3, "A client that does it right");
@@ -63,10 +70,10 @@ pub(super) fn report(
     ClientReport { requests, rejected, markdown, html, namespaces }
 }
 
-fn sums_of_all_days(history: &History) -> Sums {
+fn sums_of<'a>(days: impl IntoIterator<Item = &'a BTreeMap<usize, u64>>) -> Sums {
     let mut sums = Sums::default();
     // The history names each statistic by its position in the list of statistics.
-    for (position, requests) in history.days.values().flatten() {
+    for (position, requests) in days.into_iter().flatten() {
         if let Some(statistic) = Statistic::at(*position)
             && let Some(sum) = sums.get_mut(statistic)
         {
@@ -76,26 +83,71 @@ fn sums_of_all_days(history: &History) -> Sums {
     sums
 }
 
+fn without_requests(is_listed: bool) -> String {
+    let cause = if is_listed {
+        "This client has sent requests, but its report has none of them. A server stores reports \
+         once a minute, and loses that minute if it is killed."
+    } else {
+        "This client is unknown. Check its spelling and case."
+    };
+    format!(
+        "{cause} Clients without rejections are only kept for {IDLE_DAYS} days after their last \
+         request."
+    )
+}
+
+/// What became of all `requests`. Each is in exactly one of the parts of the second sentence.
 fn overall(sums: &Sums, requests: u64, rejected: u64) -> String {
-    if requests == 0 {
-        return format!(
-            "This client is unknown. Check its spelling and case. Clients without rejections are \
-             only kept for {IDLE_DAYS} days after their last request."
-        );
+    let attempts = sums.first_executions + sums.re_executions;
+    let replays = sums.true_replays();
+    let mut parts = vec![
+        format!("{} ran", count(attempts.saturating_sub(sums.not_sent))),
+        format!("{} got the response to an earlier attempt", count(replays)),
+    ];
+    for (number, what) in [
+        (sums.replays - replays, "repeated a request whose response we had not kept"),
+        (sums.asking, "had to come back while we looked up an earlier result"),
+        (sums.not_sent, "did not reach our service"),
+    ] {
+        if number > 0 {
+            parts.push(format!("{} {what}", count(number)));
+        }
     }
+
     let mut text = format!(
-        "In the last {HISTORY_DAYS} days, you sent {}. {} ran, {} got the response to \
-         an earlier attempt, and we rejected {}.",
+        "In the last {HISTORY_DAYS} days, you sent {}. {}, and we rejected {}.",
         many(requests, "request"),
-        count(sums.first_executions + sums.re_executions),
-        count(sums.true_replays()),
+        parts.join(", "),
         count(rejected),
     );
-    if sums.failed() > 0 {
-        text +=
-            &format!(" Our service failed {}, which is not your mistake.", count(sums.failed()));
+    if sums.upstream_errors > 0 {
+        text += &format!(" Our service failed {} of those that ran.", count(sums.upstream_errors));
     }
-    text
+    if sums.failed() > 0 {
+        text += " The failures of our service are not your mistake.";
+    }
+    text + " These numbers can lack a minute of requests, such as the last one."
+}
+
+/// Adds a section about the conflicts that did not end in `idempotency-request-in-progress`.
+fn explain_waits(text: &mut Document, history: &History) {
+    // Day by day, because older days may have the errors, but not the number of all conflicts.
+    let mut waits = 0;
+    for day in history.days.values() {
+        let sums = sums_of([day]);
+        let rejected = sums.conflicts.min(sums.count_of(RequestResult::RequestInProgress));
+        waits += sums.all_conflicts() - rejected;
+    }
+    if waits == 0 {
+        return;
+    }
+
+    text.heading(3, &format!("Waited: {}", many(waits, "request")));
+    text.paragraph(
+        "You sent a request again while its first attempt was still running, so it had to wait for \
+         that attempt.",
+    );
+    text.paragraph("Fix: Raise your timeout, and let only one worker send each request.");
 }
 
 fn explain(text: &mut Document, cause: &Cause, requests: u64, examples: &[Example]) {

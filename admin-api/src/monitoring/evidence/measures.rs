@@ -17,7 +17,7 @@ pub(crate) const ENOUGH: u64 = 12;
 /// A finding begins at this share of bad requests, as when one pod in ten is broken.
 pub(crate) const FAILING_SHARE: f64 = 0.1;
 /// It ends only below this share, so that it does not flicker.
-const CALM_SHARE: f64 = 0.05;
+pub(super) const CALM_SHARE: f64 = 0.05;
 /// Calm is judged over at least this many successes. If a fifth of the requests fail, such a sample
 /// looks calm less than once in 1,000 times.
 pub(super) const CALM_SUCCESSES: u64 = 50;

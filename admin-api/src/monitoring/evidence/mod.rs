@@ -9,6 +9,7 @@ pub(super) mod failing;
 pub(super) mod measures;
 pub(super) mod not_done;
 mod outages;
+pub(super) mod recovery;
 mod refusals;
 mod series;
 pub(super) mod silent;

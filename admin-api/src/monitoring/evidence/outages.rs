@@ -3,27 +3,25 @@
 //!
 //! A [`Series`] counts requests in *buckets* of ten seconds ([`STEP_S`]). A bucket with that share
 //! of failures is *down*.
+//!
+//! Only a success ends an outage. If clients give up before that, the outage is *quiet*.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use latchkey_api::outages::Outage;
 use latchkey_state::statistics::Statistic::{
-    self, Completions, FirstExecutions, NotSent, OverBudget, ReExecutions, StateFailures,
-    UpstreamErrors,
+    self, Completions, FirstExecutions, NotSent, ObservedSucceeded, OverBudget, ReExecutions,
+    StateFailures, UpstreamErrors,
 };
 
 use super::series::{ALWAYS, STEP_S, Series};
 use super::{Evidence, INCIDENT_MIN};
 
-/// The statistics that are kept for each rule as a whole.
-pub(super) const TOTALS: [Statistic; 6] =
-    [FirstExecutions, ReExecutions, OverBudget, UpstreamErrors, NotSent, StateFailures];
-
 /// An outage goes on if the service works for at most this time in between.
 const WORKING_S: u64 = 60;
-/// It also goes on if the service gets no request for at most this time, or for as long as is usual
-/// between its failures.
+/// Failures belong together if no request comes in between for at most this time, or for as long as
+/// is usual between them.
 const SILENT_S: u64 = 5 * 60;
 
 impl Evidence {
@@ -41,11 +39,43 @@ impl Evidence {
 
     fn outages_of(&self, rule: &str) -> Vec<Outage> {
         let attempts = Attempts::of_rule(self, rule);
-        attempts
-            .down_buckets
-            .chunk_by(|last_s, next_s| attempts.is_same_outage(*last_s, *next_s))
-            .filter_map(|buckets| self.outage(rule, &attempts, buckets))
-            .collect()
+
+        let mut outages = Vec::new();
+        let mut down_buckets = Vec::new();
+        for &next_s in &attempts.down_buckets {
+            if !self.continues(rule, &attempts, &down_buckets, next_s) {
+                outages.extend(self.outage(rule, &attempts, &down_buckets));
+                down_buckets.clear();
+            }
+            down_buckets.push(next_s);
+        }
+        outages.extend(self.outage(rule, &attempts, &down_buckets));
+        outages
+    }
+
+    /// Whether the down bucket at `next_s` belongs to the earlier `down_buckets`.
+    fn continues(
+        &self,
+        rule: &str,
+        attempts: &Attempts,
+        down_buckets: &[u64],
+        next_s: u64,
+    ) -> bool {
+        let Some(&last_s) = down_buckets.last() else { return true };
+
+        let gap_s = next_s - last_s;
+        if attempts.has_worked(&(last_s..next_s)) {
+            return gap_s <= WORKING_S;
+        }
+
+        let just_before_next_s = next_s - 1;
+        if gap_s <= SILENT_S || attempts.failed.still_comes(just_before_next_s) {
+            return true;
+        }
+
+        // No silence ends an outage. But one failure in the night does not begin the outage of the
+        // next morning.
+        self.outage(rule, attempts, down_buckets).is_some() && !is_latchkey(rule)
     }
 
     /// The outage in these `down_buckets`, unless it was too small for customers to feel.
@@ -67,18 +97,17 @@ impl Evidence {
             return None;
         }
 
-        // Gateways that cannot reach Latchkey report that under no rule's name, and only once they
-        // reach it again. So such an outage is always over.
-        let is_latchkey_outage = rule.is_empty();
+        // Executions of the last seconds may still fail.
+        let since_last = last_s..(self.now_s + 1).saturating_sub(STEP_S);
         let is_latest = attempts.down_buckets.last() == Some(&last_s);
-        let ongoing =
-            !is_latchkey_outage && is_latest && attempts.goes_on(last_s, to_s, self.now_s);
+        let ongoing = is_latest && !attempts.has_worked(&since_last) && !is_latchkey(rule);
 
         Some(Outage {
             rule: rule.to_owned(),
             from_s,
             to_s,
             ongoing,
+            is_quiet: ongoing && !attempts.failed.still_comes(self.now_s),
             upstream_errors: attempts.upstream_errors.sum(&time),
             not_sent,
             first_executions: attempts.first_executions.sum(&time),
@@ -105,6 +134,12 @@ impl Evidence {
     }
 }
 
+/// Whether the failures under `rule` are Latchkey's own. Gateways report those under no rule's name,
+/// and only once they reach Latchkey again. So such an outage is always over.
+const fn is_latchkey(rule: &str) -> bool {
+    rule.is_empty()
+}
+
 /// The attempts of one rule over time.
 struct Attempts {
     first_executions: Series,
@@ -117,7 +152,8 @@ struct Attempts {
     unclaimed: Series,
     /// The sum of `upstream_errors`, `not_sent` and `unclaimed`.
     failed: Series,
-    /// Attempts with a final outcome: successes, but also declines and stored errors.
+    /// Attempts with a final outcome: successes, but also declines and stored errors. It includes
+    /// observed successes, because a rule can switch to observing during an outage.
     completed: Series,
     successes: Series,
     /// The start of each bucket that is down.
@@ -153,49 +189,22 @@ impl Attempts {
             not_sent,
             unclaimed,
             failed,
-            completed: total(Completions),
+            completed: evidence.total(rule, &[Completions, ObservedSucceeded]),
             successes,
             down_buckets,
         }
     }
 
-    /// Whether an outage goes on at `now_s`. Its last down bucket starts at `last_s`, and its
-    /// failures end at `to_s`.
-    fn goes_on(&self, last_s: u64, to_s: u64, now_s: u64) -> bool {
-        // Executions of the last seconds may still fail.
-        let since_last = last_s..(now_s + 1).saturating_sub(STEP_S);
-
-        // While attempts keep failing, only a success ends it. After that, any answer does, and so
-        // does a long silence.
-        if self.failed.still_comes(now_s) {
-            return !self.has_succeeded(&since_last);
-        }
-        !self.has_answered(&since_last) && now_s <= to_s + SILENT_S
+    fn is_down(&self, bucket_s: u64) -> bool {
+        self.down_buckets.binary_search(&bucket_s).is_ok()
     }
 
-    /// Whether a bucket within `time` has a final outcome, and is not down. An attempt that has
-    /// only begun shows nothing, because it may fail in the next bucket.
-    fn has_answered(&self, time: &Range<u64>) -> bool {
-        self.completed
-            .buckets(time)
-            .any(|(at_s, _)| self.down_buckets.binary_search(&at_s).is_err())
-    }
-
-    /// Whether the service has answered within `time`, and somebody has succeeded. `successes`
-    /// alone could be misleading, because gateways can date a success a bucket too early.
-    fn has_succeeded(&self, time: &Range<u64>) -> bool {
-        self.has_answered(time) && self.successes.sum(time) > 0
-    }
-
-    /// Whether two consecutive down buckets belong to one outage.
-    fn is_same_outage(&self, last_s: u64, next_s: u64) -> bool {
-        let gap_s = next_s - last_s;
-        if self.has_succeeded(&(last_s..next_s)) {
-            return gap_s <= WORKING_S;
-        }
-
-        let just_before_next_s = next_s - 1;
-        let is_usual_gap = self.failed.still_comes(just_before_next_s);
-        gap_s <= SILENT_S || is_usual_gap
+    /// Whether somebody has succeeded within `time`, and a bucket with a final outcome is not down.
+    ///
+    /// `successes` alone could be misleading, because gateways can date a success a bucket too
+    /// early. An attempt that has only begun shows nothing, because it may fail in the next bucket.
+    fn has_worked(&self, time: &Range<u64>) -> bool {
+        let has_answered = self.completed.buckets(time).any(|(at_s, _)| !self.is_down(at_s));
+        has_answered && self.successes.sum(time) > 0
     }
 }

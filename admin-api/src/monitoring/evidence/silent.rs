@@ -14,7 +14,7 @@ use latchkey_state::statistics::{Width, WorkerActivity};
 
 use super::Evidence;
 use super::measures::{CALM_SUCCESSES, ENOUGH, has_fallen};
-use super::series::{HOUR_S, MINUTE_S, STEP_S, Series};
+use super::series::{MINUTE_S, STEP_S, Series};
 use super::traffic::Traffic;
 use crate::monitoring::fleet::REMOVED_AFTER_S;
 use crate::monitoring::gateways::without_successor;
@@ -25,21 +25,22 @@ const SILENT_AFTER_S: u64 = 3 * SIGN_OF_LIFE_EVERY_S + STEP_S;
 const FALLEN_SHARE: f64 = 0.1;
 
 pub(crate) struct Silent<'a> {
+    pub(crate) namespace: &'a str,
     pub(crate) gateway: &'a str,
     pub(crate) since_s: u64,
     pub(crate) is_missed: bool,
 }
 
 impl Evidence {
-    /// `fleet` has the workers that servers have heard lately. Successors are looked for among
-    /// them.
-    pub(crate) fn silent_gateways(&self, fleet: &[GatewaySeen]) -> Vec<Silent<'_>> {
+    /// The gateways that have fallen silent in the last `within_s`. `fleet` has the workers that
+    /// servers have heard lately. Successors are looked for among them.
+    pub(crate) fn silent_gateways(&self, fleet: &[GatewaySeen], within_s: u64) -> Vec<Silent<'_>> {
         // A worker sends signs of life only for a while after its last request. So silence counts
-        // only if it began within that time. After an hour, nobody is told any more.
+        // only if it began within that time.
         let has_ended = |calls: &WorkerActivity| {
             calls.last_s + SILENT_AFTER_S
                 < self.now_s.min(calls.last_request_s + SIGNS_OF_LIFE_FOR_S)
-                && self.now_s <= calls.last_s + HOUR_S
+                && self.now_s <= calls.last_s + within_s
         };
 
         let mut silent = Vec::new();
@@ -50,7 +51,7 @@ impl Evidence {
             for (gateway, calls) in without_successor(ended, fleet, self.now_s) {
                 let is_missed = self.now_s < calls.last_s + REMOVED_AFTER_S
                     && is_missed(traffic, calls, self.now_s);
-                silent.push(Silent { gateway, since_s: calls.last_s, is_missed });
+                silent.push(Silent { namespace, gateway, since_s: calls.last_s, is_missed });
             }
         }
         silent

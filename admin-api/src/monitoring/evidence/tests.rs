@@ -308,6 +308,20 @@ fn a_short_recovery_or_a_pause_does_not_split_an_outage() {
 }
 
 #[test]
+fn no_silence_ends_an_outage_but_one_failure_does_not_begin_the_next() {
+    let hours = ".".repeat(1_080);
+    for (seconds, expected) in [
+        (format!("0k{hours}"), vec![(10, 20, 20, true)]),
+        (format!("0k{hours}0."), vec![(10, 20, 20, false)]),
+        (format!("0k{hours}k"), vec![(10, 10_830, 40, true)]),
+        (format!("0k{hours}0k"), vec![(10, 20, 20, false), (10_830, 10_840, 20, true)]),
+        (format!("01{hours}k"), vec![(10_820, 10_830, 20, true)]),
+    ] {
+        assert_eq!(outages(&seconds), expected, "{}", seconds.replace(&hours, " "));
+    }
+}
+
+#[test]
 fn some_errors_all_the_time_are_no_outage() {
     assert_eq!(outages("1920391"), []);
 }

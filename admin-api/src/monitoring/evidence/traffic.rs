@@ -14,7 +14,6 @@ use latchkey_state::statistics::{
 };
 
 use super::clients::{ATTEMPTS, Client, Setback};
-use super::outages::TOTALS;
 use super::series::{STEP_S, Series};
 use crate::statistics::cache::Summary;
 
@@ -29,6 +28,19 @@ const NAMES_MAX: usize = 256;
 
 /// A client that has missed a response asks for it again within this time.
 const RETRY_WITHIN_S: u64 = 120;
+
+/// The statistics that are kept for each rule as a whole.
+const TOTALS: [Statistic; 9] = [
+    Statistic::FirstExecutions,
+    Statistic::ReExecutions,
+    Statistic::OverBudget,
+    Statistic::UpstreamErrors,
+    Statistic::NotSent,
+    Statistic::StateFailures,
+    Statistic::Completions,
+    Statistic::ObservedSucceeded,
+    Statistic::NotDoneWithoutError,
+];
 
 pub(crate) type Namespaces = BTreeMap<String, Traffic>;
 
@@ -53,7 +65,7 @@ pub(crate) struct RuleTraffic {
     /// The counts of the clients that past periods have dropped. Without them, the past would seem
     /// to have had fewer refusals than the present.
     pub(super) dropped_clients: Client,
-    /// The [`TOTALS`], [`Statistic::Completions`] and [`Statistic::NotDoneWithoutError`].
+    /// The [`TOTALS`].
     pub(super) totals: BTreeMap<Statistic, Series>,
     /// Whether the rule gives one name to all of its callers.
     pub(super) has_fixed_client: bool,
@@ -82,9 +94,7 @@ impl Summary for AllTraffic {
         let mut sums = Sums::default();
         for (what, requests) in counted.numbers() {
             sums.add(what, requests);
-            if TOTALS.contains(&what)
-                || matches!(what, Statistic::Completions | Statistic::NotDoneWithoutError)
-            {
+            if TOTALS.contains(&what) {
                 rule.totals.entry(what).or_default().add(at_s, requests);
             }
             if Setback::of(what).is_some() || ATTEMPTS.contains(&what) {

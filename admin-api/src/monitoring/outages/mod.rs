@@ -15,7 +15,7 @@ use axum::extract::State;
 use futures_util::future::try_join_all;
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
 use latchkey_api::outages::{Outage, OutageList, OutageQuery, WaitingClient};
-use latchkey_api::statistics::{By, Whole};
+use latchkey_api::statistics::{By, Sums, Whole};
 use latchkey_core::key::identity::Identity;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::try_join;
@@ -70,10 +70,10 @@ pub(super) async fn describe(
     }
     outages.sort_by_key(|outage| Reverse((outage.ongoing, outage.to_s)));
 
-    let (open, recent_by_client, last_minute_by_rule) = try_join!(
+    let (open, recent_by_client, last_minute_by_client) = try_join!(
         recent_keys(admin),
         admin.statistics.wholes(scope, By::Client, RECENT_MINUTES),
-        admin.statistics.wholes(scope, By::Rule, 1),
+        admin.statistics.wholes(scope, By::Client, 1),
     )?;
 
     // The failed keys of each outage. A key that is `asking` waits for its service's answer, and
@@ -86,9 +86,10 @@ pub(super) async fn describe(
         }
     }
 
-    // An outage before the window is still listed while it has such keys.
-    let is_listed =
-        |(outage, keys): &(Outage, Vec<_>)| outage.to_s > window.start || !keys.is_empty();
+    // An outage before the window is still listed while it goes on, or has such keys.
+    let is_listed = |(outage, keys): &(Outage, Vec<_>)| {
+        outage.ongoing || outage.to_s > window.start || !keys.is_empty()
+    };
     let listed: Vec<_> = outages.into_iter().zip(keys).filter(is_listed).collect();
     let total = listed.len();
     let listed: Vec<_> = listed.into_iter().take(OUTAGES_MAX).collect();
@@ -96,13 +97,9 @@ pub(super) async fn describe(
     let waiting =
         try_join_all(listed.iter().map(|(_, keys)| clients(admin, keys, &recent_by_client)))
             .await?;
-    let mut outages = Vec::new();
+    let mut outages: Vec<Outage> = Vec::new();
     for ((mut outage, keys), clients) in listed.into_iter().zip(waiting) {
-        let now = last_minute_by_rule
-            .iter()
-            .find(|whole| whole.rule == outage.rule)
-            .map(|whole| &whole.sums);
-        outage.is_limited = now.is_some_and(|sums| sums.over_budget > 0);
+        outage.clients = clients;
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
 
@@ -114,12 +111,36 @@ pub(super) async fn describe(
         outage.keys_from_us = attempts_us.iter().min().copied();
         outage.keys_until_us = attempts_us.iter().max().copied();
 
-        outage.clients = clients;
-        outage.summary = summary::sentences(&outage, now.map_or(0, |sums| sums.re_executions));
+        let last_minute = retries_of(&outage, &last_minute_by_client);
+        outage.is_limited = last_minute.over_budget > 0;
+
+        // The statistics do not say which keys a client retries. So they give a pace only if no
+        // later outage competes, and all keys have a client that still retries.
+        let is_latest = outages.iter().all(|later| later.rule != outage.rule);
+        let retrying = outage.clients.iter().filter(|client| client.is_retrying);
+        let retried_keys: u64 = retrying.map(|client| client.keys).sum();
+        let has_pace = is_latest && retried_keys == keys.len() as u64;
+        let pace = if has_pace { last_minute.re_executions } else { 0 };
+
+        outage.summary = summary::sentences(&outage, pace);
         outage.summary.extend(summary::left_out(left_out.len() as u64));
         outages.push(outage);
     }
     Ok(OutageList { outages, total })
+}
+
+/// The part of the `recent` sums that concerns `outage`. Once it is over, that is only the sums of
+/// the clients that still retry its keys. The others' retries belong to later incidents.
+fn retries_of(outage: &Outage, recent: &[Whole]) -> Sums {
+    let mut sums = Sums::default();
+    for whole in recent.iter().filter(|whole| whole.rule == outage.rule) {
+        let still_retries =
+            outage.clients.iter().any(|client| client.client == whole.client && client.is_retrying);
+        if outage.ongoing || still_retries {
+            sums.join(&whole.sums);
+        }
+    }
+    sums
 }
 
 /// Whether `key` was open during `outage`.

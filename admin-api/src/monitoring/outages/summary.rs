@@ -5,7 +5,7 @@ use latchkey_api::outages::Outage;
 use latchkey_api::text::{count, many, span};
 use latchkey_core::time::MINUTE_US;
 
-/// `pace` is how many retries of the rule ran in the last minute.
+/// `pace` is how many retries of the outage's keys ran in the last minute, or 0 if that is unknown.
 pub(super) fn sentences(outage: &Outage, pace: u64) -> Vec<String> {
     // Without a rule, it is an outage of Latchkey itself.
     if outage.rule.is_empty() {

@@ -51,9 +51,6 @@ const USUAL_STATUSES: [u16; 2] = [303, 402];
 /// minute.
 const FAILING_SPANS_MIN: usize = 3;
 
-/// Budgets count the rejections of the last minute, in whole buckets.
-const BUDGETS_S: u64 = 70;
-
 const UNCHECKED: &str = "/duplicates?checked=false";
 const STUCK: &str = "/in-flight?stuck=true";
 pub(super) const OUTAGES: &str = "/outages";
@@ -352,6 +349,14 @@ impl Facts {
         let text = format!("{more}{} {} a decision", many(keys, "stuck key"), need(keys));
         let mut remedy =
             "Find out which requests went through, and resolve or release their keys.".to_owned();
+        if self.proposed_stuck_keys > 0 {
+            let proposed = many(self.proposed_stuck_keys, "key");
+            remedy = if self.proposed_stuck_keys < keys || self.open.more {
+                format!("{remedy} For {proposed}, a proposal already waits for approval.")
+            } else {
+                "For each of them, a proposal already waits for approval.".to_owned()
+            };
+        }
         if self.held_after_503 > 0 {
             remedy += &format!(" {} got a 503. {ADVICE_ON_503}", many(self.held_after_503, "key"));
         }
@@ -410,48 +415,6 @@ impl Facts {
         };
         let remedy = format!("Start every server with {flag}");
         Some(line(FindingKind::MissingAddress, text, STUCK, &remedy))
-    }
-
-    /// A line for each rule whose retry budgets reject retries. While a rule's service is down,
-    /// they are meant to, so it gets none. Afterwards you may want to raise them.
-    fn spent_budgets(&self) -> Vec<Finding> {
-        let mut lines = Vec::new();
-        for rule in BTreeSet::from_iter(&self.rejecting_rules) {
-            let is_down =
-                self.outages.outages.iter().any(|outage| outage.ongoing && outage.rule == *rule);
-            if !is_down {
-                lines.push(self.spent_budget(rule));
-            }
-        }
-        lines
-    }
-
-    /// The line for `rule`, which names the client with the most rejected retries.
-    fn spent_budget(&self, rule: &str) -> Finding {
-        let since_s = self.evidence.now_s.saturating_sub(BUDGETS_S);
-        let mut clients = Vec::new();
-        for client in self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values()) {
-            let rejected = client.of(&[Statistic::OverBudget]).since(since_s);
-            if rejected > 0 {
-                clients.push((rejected, client));
-            }
-        }
-
-        let mut text = format!("A retry budget of {rule} is rejecting retries");
-        let mut level = Level::Act;
-        let named = clients.iter().filter(|(_, client)| !client.name.is_empty());
-        if let Some((_, client)) = named.max_by_key(|(rejected, _)| *rejected) {
-            text += &format!(" of the client {}", client.name);
-            if clients.len() > 1 {
-                text += &format!(" and {}", many(clients.len() as u64 - 1, "other"));
-            } else if client.successes.total() == 0 && self.evidence.has_worked(rule) {
-                // The only client has never succeeded under a rule that works, so it may be a bot.
-                level = Level::Note;
-            }
-        }
-
-        let remedy = "If your service can take more retries, raise the budgets for a while.";
-        of_rule(rule, level, line(FindingKind::SpentBudgets, text, "/budgets", remedy))
     }
 
     /// A note if many requests found their key running. These conflicts are duplicates that

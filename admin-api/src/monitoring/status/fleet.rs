@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use latchkey_api::gateways::WORKER_SILENCE_MAX_S;
 use latchkey_api::overview::status::{Finding, FindingKind, clock};
 use latchkey_api::text::many;
+use latchkey_core::time::HOUR_S;
 
 use super::Facts;
 use super::findings::{line, since, urgent};
@@ -17,17 +18,43 @@ use crate::monitoring::gateways::is_rollout_stuck;
 const DIFFERENT: &str = "Live gateways have different configurations or filter versions";
 
 impl Facts {
-    /// A finding for the gateways whose requests are missing, and a note for the other silent ones.
+    /// A finding for the gateways whose requests are missing, and a note for the others that
+    /// have fallen silent in the last hour.
     pub(super) fn silent_gateways(&self) -> (Option<Finding>, Option<Finding>) {
-        let all = self.evidence.silent_gateways(&self.workers).into_iter();
+        let all = self.evidence.silent_gateways(&self.workers, HOUR_S).into_iter();
         let (missed, others): (Vec<_>, Vec<_>) = all.partition(|silent| silent.is_missed);
         let remedy = "Its clients may be getting errors. Check that it runs, has the filter, and \
                       reaches a server. If you have removed it, this finding ends after 15 \
                       minutes.";
         (
-            describe(&missed, ", and no other gateway has taken its requests", remedy).map(urgent),
-            describe(&others, "", ""),
+            self.describe_silent(&missed, ", and no other gateway has taken its requests", remedy)
+                .map(urgent),
+            self.describe_silent(&others, "", ""),
         )
+    }
+
+    /// Names the gateway that fell silent last, and counts the others.
+    fn describe_silent(
+        &self,
+        all: &[Silent<'_>],
+        consequence: &str,
+        remedy: &str,
+    ) -> Option<Finding> {
+        let &Silent { namespace, gateway, since_s, .. } =
+            all.iter().max_by_key(|silent| silent.since_s)?;
+        let has_live_replica = self.workers.iter().any(|worker| {
+            worker.namespace == namespace
+                && worker.node == gateway
+                && worker.silence().as_secs() <= WORKER_SILENCE_MAX_S
+        });
+
+        let subject = if has_live_replica { "A replica of the gateway" } else { "The gateway" };
+        let at = clock(since_s);
+        let mut text = format!("{subject} {gateway} has been silent since {at}{consequence}");
+        if let others @ 1.. = all.len() as u64 - 1 {
+            text += &format!(". The same holds for {}", many(others, "more gateway"));
+        }
+        Some(since(since_s, line(FindingKind::Gateways, text, "/gateways", remedy)))
     }
 
     /// A finding for the gateways that have rejected their rules, and one for each kind of pause.
@@ -84,17 +111,6 @@ impl Facts {
         };
         Some(line(FindingKind::Gateways, text.to_owned(), "/gateways", remedy))
     }
-}
-
-/// Names the gateway that fell silent last, and counts the others.
-fn describe(all: &[Silent<'_>], consequence: &str, remedy: &str) -> Option<Finding> {
-    let &Silent { gateway, since_s, .. } = all.iter().max_by_key(|silent| silent.since_s)?;
-    let at = clock(since_s);
-    let mut text = format!("The gateway {gateway} has been silent since {at}{consequence}");
-    if let others @ 1.. = all.len() as u64 - 1 {
-        text += &format!(". The same holds for {}", many(others, "more gateway"));
-    }
-    Some(since(since_s, line(FindingKind::Gateways, text, "/gateways", remedy)))
 }
 
 /// The first few `names`, and the number of the others.

@@ -11,6 +11,7 @@ mod ignored_keys;
 mod overload;
 mod payments;
 mod rules;
+mod spent_budgets;
 mod statuses;
 #[cfg(test)]
 mod tests;
@@ -34,6 +35,7 @@ use latchkey_api::overview::status::{Finding, Status};
 use latchkey_api::problem::Code;
 use latchkey_api::refused_events::RefusedEventList;
 use latchkey_api::statistics::Open;
+use latchkey_state::budgets::Raise;
 use latchkey_state::duplicates::List;
 use latchkey_state::endpoint::GatewaySeen;
 use latchkey_state::stores::StoreRisk;
@@ -76,10 +78,14 @@ pub(crate) struct Facts {
     unknown_in_sessions: u64,
     /// Stuck keys whose outcome is unknown because the service has answered 503.
     held_after_503: u64,
+    /// Stuck keys for which a proposal waits for approval.
+    proposed_stuck_keys: u64,
     /// The workers that have called any server.
     workers: Vec<GatewaySeen>,
     /// The rule of each retry budget that rejects retries.
     rejecting_rules: Vec<String>,
+    /// The raises of these rules' budgets.
+    raises: BTreeMap<String, Raise>,
     failing_addresses: Vec<FailingAddress>,
     /// `None` if the gateways call only other servers, which do not share them.
     pub(super) gateways: Option<Fleet>,
@@ -147,7 +153,7 @@ impl Facts {
             Ok::<_, ApiError>((evidence, outages, refusals))
         };
         // The overview shows only the budget that rejects the most.
-        let first = BudgetQuery { limit: Some(1), page: None };
+        let first = BudgetQuery { limit: Some(1), ..BudgetQuery::default() };
 
         // All at once, because the store may be far away.
         let (
@@ -177,12 +183,15 @@ impl Facts {
         )?;
 
         let (budgets, rejecting_rules) = budgets;
+        let raises = spent_budgets::raises(admin, &evidence, &rejecting_rules).await?;
         let fleet_summary = workers.clone().map(|workers| fleet(&gateways::describe(workers)));
         let workers = workers.unwrap_or_default();
         let unseen_sessions =
             open.within(&scope).filter(|key| key.frees_itself_at_us.is_some()).count() as u64;
         let held_after_503 =
             open.within(&scope).filter(|key| is_held_after_503(key)).count() as u64;
+        let proposed_stuck_keys =
+            open.within(&scope).filter(|key| key.stuck && key.proposed_by.is_some()).count() as u64;
         refusals.extend(open.within(&scope).filter_map(statuses::of_open_key));
 
         Ok(Self {
@@ -195,7 +204,9 @@ impl Facts {
             unknown_in_sessions: unknown_in_sessions.count,
             unseen_sessions,
             held_after_503,
+            proposed_stuck_keys,
             rejecting_rules,
+            raises,
             failing_addresses,
             gateways: fleet_summary,
             workers,

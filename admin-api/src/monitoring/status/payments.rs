@@ -21,10 +21,15 @@ use super::{Facts, overload};
 use crate::monitoring::evidence::failing::Failing;
 use crate::monitoring::evidence::measures::{ENOUGH, FAILING_SHARE};
 use crate::monitoring::evidence::not_done::DeniedSuccesses;
+use crate::monitoring::evidence::recovery::Recovery;
 use crate::monitoring::evidence::unguarded::Unguarded;
 use crate::monitoring::evidence::{Level, RECENT_MINUTES, Series};
 
 const REPAIR: &str = "Repair your service first, because each new request can add a stuck key.";
+const CHECK: &str = "No request has succeeded since, so your service may still be down. Check it. The \
+                     next success ends this finding.";
+const RECOVERING: &str = "The outage has ended, and requests succeed again. If that lasts, this \
+                          finding ends without you.";
 
 impl Facts {
     /// The text that shows why the status is calm, such as "98 of 100 requests succeeded in 15
@@ -82,7 +87,7 @@ impl Facts {
 
             let succeeded = traffic.sure_successes.since(failing.since_s);
             let finding = self.failures_or_outage(rule, &failing, succeeded);
-            lines.push(of_rule(rule, failing.level, finding));
+            lines.extend(finding.map(|finding| of_rule(rule, failing.level, finding)));
         }
 
         // A few requests and their retries are too few for the evidence, but may be all that a
@@ -97,8 +102,14 @@ impl Facts {
         lines
     }
 
-    /// The line for the `failing` requests of `rule`, or for the outage that explains them.
-    fn failures_or_outage(&self, rule: &str, failing: &Failing<'_>, succeeded: u64) -> Finding {
+    /// The line for the `failing` requests of `rule`, or for the outage that explains them. `None`
+    /// if they have ended with that outage.
+    fn failures_or_outage(
+        &self,
+        rule: &str,
+        failing: &Failing<'_>,
+        succeeded: u64,
+    ) -> Option<Finding> {
         let status = if failing.is_4xx { self.leading_status(rule, failing) } else { None };
         let errors = failures(rule, failing, status, succeeded);
         if failing.leading == Statistic::Result(RequestResult::GatewayOverloaded) {
@@ -107,22 +118,50 @@ impl Facts {
                     self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values());
                 clients.map(|client| client.of(&[what]).since(failing.since_s)).sum()
             };
-            return overload::with_slow_part(errors, count);
+            return Some(overload::with_slow_part(errors, count));
         }
         if failing.is_4xx || !is_outage(failing.leading) {
-            return errors;
+            return Some(errors);
         }
 
         let mut outages = self.outages.outages.iter();
-        match outages.find(|outage| outage.rule == rule && outage.to_s > failing.since_s) {
-            Some(outage) if outage.ongoing => ongoing(outage),
-            Some(_) => Finding { kind: FindingKind::Outage, ..errors },
-            None => errors,
+        let outage = outages.find(|outage| outage.rule == rule && outage.to_s > failing.since_s);
+        let Some(outage) = outage else { return Some(errors) };
+        if outage.ongoing {
+            return Some(ongoing(outage));
         }
+
+        let errors = Finding { kind: FindingKind::Outage, ..errors };
+        match self.evidence.recovery_from(outage) {
+            Recovery::NotSeen => Some(errors),
+            Recovery::Begun => Some(Finding { remedy: RECOVERING.to_owned(), ..errors }),
+            Recovery::Complete => None,
+        }
+    }
+
+    /// A quiet outage needs a person, unless requests have succeeded right up to
+    /// its last failures. It needs nobody either if gateways have dropped its rule, because no
+    /// success can end it then.
+    fn level_of_quiet_outage(&self, outage: &Outage) -> Level {
+        // The successes in the first bucket may have come before the outage.
+        let bucket_s = Width::TenSeconds.seconds();
+        let from_s = outage.to_s.saturating_sub(bucket_s).max(outage.from_s + bucket_s);
+        let has_worked =
+            self.evidence.rules_named(&outage.rule).any(|rule| rule.successes.since(from_s) > 0);
+
+        let live_rules = self.gateways.as_ref().map_or(&[][..], |fleet| &fleet.rules);
+        let is_dropped =
+            !live_rules.is_empty() && live_rules.iter().all(|live| live.rule != outage.rule);
+
+        if has_worked || is_dropped { Level::Note } else { Level::Act }
     }
 
     /// An outage is urgent if nothing succeeds, and requests do not even reach the service.
     fn level_of_outage(&self, outage: &Outage) -> Level {
+        if outage.is_quiet {
+            return self.level_of_quiet_outage(outage);
+        }
+
         let from_s = outage.from_s + Width::TenSeconds.seconds();
         let works = self.evidence.rules_named(&outage.rule).any(|rule| {
             rule.successes.since(from_s) > 0 && !rule.successes.has_stopped(self.evidence.now_s)
@@ -242,7 +281,11 @@ fn not_done(rule: &str, denied: &DeniedSuccesses) -> Finding {
 }
 
 fn ongoing(outage: &Outage) -> Finding {
-    since(outage.from_s, line(FindingKind::Outage, outage.title(clock), OUTAGES, REPAIR))
+    let finding = |remedy| line(FindingKind::Outage, outage.title(clock), OUTAGES, remedy);
+    if outage.is_quiet {
+        return Finding { times_s: vec![outage.from_s, outage.to_s], ..finding(CHECK) };
+    }
+    since(outage.from_s, finding(REPAIR))
 }
 
 /// Whether an outage of the service can explain the most frequent failure, `leading`.

@@ -105,6 +105,36 @@ fn each_kind_and_rule_is_one_finding_and_an_outage_covers_its_budgets() {
 }
 
 #[test]
+fn a_quiet_outage_needs_a_person_unless_gateways_have_dropped_its_rule() {
+    for (live_rule, must_act) in [("rule-0", true), ("renamed", false)] {
+        let mut facts = Facts { outages: outages(1, true), ..calm() };
+        facts.outages.outages[0].is_quiet = true;
+        facts.outages.outages[0].not_sent = 15;
+        facts.gateways.as_mut().unwrap().rules =
+            vec![GatewayRule { rule: live_rule.to_owned(), observes: false, workers: 1 }];
+
+        let status = facts.status();
+        let line = status.findings.iter().chain(&status.notes).next().unwrap();
+        assert_eq!((status.must_act, line.is_urgent), (must_act, false), "{live_rule}");
+        assert_eq!(
+            line.text_with(|at_s| format!("{at_s} s")),
+            "No recovery seen: rule-0 went down at 0 s, and last failed at 60 s"
+        );
+    }
+}
+
+#[test]
+fn the_remedy_for_stuck_keys_names_the_proposals_that_wait() {
+    let remedy = |proposed_stuck_keys| {
+        let open = Open { stuck: 2, needs_person: 2, ..Open::default() };
+        Facts { open, proposed_stuck_keys, ..calm() }.status().findings.remove(0).remedy
+    };
+    assert!(!remedy(0).contains("proposal"));
+    assert!(remedy(1).starts_with("Find out") && remedy(1).contains("For 1 key, a proposal"));
+    assert_eq!(remedy(2), "For each of them, a proposal already waits for approval.");
+}
+
+#[test]
 fn the_findings_of_one_kind_are_bounded() {
     let rejecting_rules = (0..500).map(|nth| format!("rule-{nth}")).collect();
     let findings = Facts { rejecting_rules, ..calm() }.status().findings;

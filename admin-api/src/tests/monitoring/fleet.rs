@@ -72,6 +72,21 @@ async fn all_servers_have_the_same_findings_about_gateways() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stopped_gateway_stays_listed_after_a_restart_and_after_servers_stop_sharing_it() {
+    let first = World::start().await;
+    heartbeat(&first, 0).await;
+    let servers = [first.restarted().await, first];
+    let silent = async |server: &World| {
+        server.get("/gateways?all_servers=true").await["silent_workers"][0]["node"].clone()
+    };
+    assert_eq!(silent(&servers[0]).await, Value::Null);
+    pass(&servers, 70).await;
+    assert_eq!(silent(&servers[0]).await, "gateway-0");
+    pass(&servers, 3_600).await;
+    assert_eq!(silent(&servers[1]).await, "gateway-0");
+}
+
+#[tokio::test(start_paused = true)]
 async fn servers_share_only_the_latest_configurations() {
     let first = World::start().await;
     let servers = [first.restarted().await, first];

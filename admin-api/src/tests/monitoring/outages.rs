@@ -108,6 +108,24 @@ async fn ten_minutes_of_failures_are_one_outage_with_the_numbers_of_the_services
 }
 
 #[tokio::test]
+async fn an_old_outage_does_not_borrow_the_retries_of_a_later_one() {
+    let world = World::start().await;
+    run(&world, 20, true).await;
+    run(&world, 130, false).await;
+    let mut log = Log::default();
+    let mut orders = (0..100).map(|nth| (format!("later-{nth}"), 1)).collect();
+    orders = second(&world, orders, true, &mut log).await;
+    for _ in 0..25 {
+        orders = second(&world, orders, false, &mut log).await;
+    }
+
+    let list = outages(&world).await;
+    let [later, old] = &list.outages[..] else { panic!("{list:?}") };
+    assert!(later.is_limited && later.summary.join(" ").contains("At the pace"), "{later:?}");
+    assert!(!old.is_limited && old.summary.join(" ").contains("stopped retrying"), "{old:?}");
+}
+
+#[tokio::test]
 async fn keys_belong_to_an_outage_that_begins_while_the_store_writes_them() {
     let world = World::start().await;
     // The server's own clock stands still, so it decides by the time of the store's last answer.

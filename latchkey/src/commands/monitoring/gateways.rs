@@ -16,7 +16,7 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
     Client::new(server)?.show("/gateways", &(), print_gateways)
 }
 
-fn print_gateways(GatewayList { workers, rules }: GatewayList) {
+fn print_gateways(GatewayList { workers, rules, .. }: GatewayList) {
     let head = ["NODE", "WORKER", "FILTER", "CONFIGURATION", "RUNNING", "SEEN", "LIVE"];
     let mut table = Table::new(&head);
     for worker in workers {

@@ -89,10 +89,16 @@ impl Histories {
         }
     }
 
-    /// Counts the `errors` that a gateway has reported for this client.
-    pub(super) fn add_errors(&mut self, now: StoreTime, namespace: &str, errors: &ResultCount) {
-        if let Some(history) = self.history_mut(namespace) {
-            history.count(now, Statistic::Result(errors.result), errors.requests);
+    /// Counts the errors and the conflicts among the `results` that a gateway has reported for this
+    /// client.
+    pub(super) fn add_results(&mut self, now: StoreTime, namespace: &str, results: &ResultCount) {
+        let Some(history) = self.history_mut(namespace) else { return };
+
+        if results.result.is_error() {
+            history.count(now, Statistic::Result(results.result), results.requests);
+        }
+        if results.conflicts > 0 {
+            history.count(now, Statistic::FoundRunning, results.conflicts);
         }
     }
 

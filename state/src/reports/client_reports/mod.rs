@@ -45,12 +45,14 @@ impl ClientReports {
         }
     }
 
-    /// Adds the error counts in a gateway's `report` to each client's daily request outcomes.
+    /// Adds the errors and conflicts in a gateway's `report` to each client's daily request
+    /// outcomes.
     pub(crate) fn note_results(&self, now: StoreTime, report: &Report) {
         let Report { namespace, counts, .. } = report;
         for count in counts {
+            let has_trouble = count.result.is_error() || count.conflicts > 0;
             // `OTHERS` stands for all clients that the gateway has not counted by name.
-            if !count.result.is_error() || count.client == OTHERS {
+            if !has_trouble || count.client == OTHERS {
                 continue;
             }
 
@@ -58,7 +60,7 @@ impl ClientReports {
             let client = count.client.as_bytes();
             if self.rejected_clients.admit(share, client, KEYS_MAX_DEFAULT, now) {
                 self.clients
-                    .add(client, now, |histories| histories.add_errors(now, namespace, count));
+                    .add(client, now, |histories| histories.add_results(now, namespace, count));
             }
         }
     }
