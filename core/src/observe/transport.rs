@@ -46,7 +46,9 @@ pub struct Exceeded {
     response_bytes: u64,
     /// Whether such a response would not even arrive.
     loses_response: bool,
-    is_stream: bool,
+    /// Whether a stream would flow in attached mode.
+    flows_if_attached: bool,
+    /// Whether a stream would be held in attached mode too, because its type is not a stream's.
     lacks_stream_type: bool,
     rule_reads_body: bool,
     duration_ms: u64,
@@ -143,7 +145,7 @@ impl From<Excess> for Exceeded {
             request_bytes,
             response_bytes,
             loses_response,
-            is_stream,
+            flows_if_attached: is_stream && !lacks_stream_type,
             lacks_stream_type,
             rule_reads_body,
             duration_ms,
@@ -160,7 +162,7 @@ impl Exceeded {
             request_bytes: self.request_bytes.max(later.request_bytes),
             response_bytes: self.response_bytes.max(later.response_bytes),
             loses_response: self.loses_response || later.loses_response,
-            is_stream: self.is_stream || later.is_stream,
+            flows_if_attached: self.flows_if_attached || later.flows_if_attached,
             lacks_stream_type: self.lacks_stream_type || later.lacks_stream_type,
             duration_ms: self.duration_ms.max(later.duration_ms),
             rule_reads_body: later.rule_reads_body,
@@ -188,13 +190,16 @@ impl Exceeded {
             effects
                 .push(format!("A response of {size} would arrive, but its retry would get 409."));
         }
-        if self.is_stream {
+        if self.flows_if_attached || self.lacks_stream_type {
             effects.push("A stream would reach its client only at its end.".to_owned());
         }
         if self.lacks_stream_type && self.rule_reads_body {
-            effects.push("The rule's `outcomes` need the response's whole body.".to_owned());
+            let why = "Without a type such as `text/event-stream`, it cannot flow, because the \
+                       rule's `outcomes` need its whole body.";
+            effects.push(why.to_owned());
         } else if self.lacks_stream_type {
-            let cost = "It flows only under a rule that stores no body, so that retries get 409. \
+            let cost = "Without a type such as `text/event-stream`, it flows only under a rule \
+                        that stores no body, so that retries get 409. \
                         Change nothing if your clients read the whole response anyway.";
             effects.push(cost.to_owned());
         }
@@ -226,13 +231,13 @@ impl Exceeded {
             set(&mut rule, &["store", "response_body_max_bytes"], bytes.into());
         }
 
-        let can_flow = self.is_stream && !(self.lacks_stream_type && self.rule_reads_body);
-        if can_flow && self.lacks_stream_type {
+        let flows_if_unstored = self.lacks_stream_type && !self.rule_reads_body;
+        if flows_if_unstored {
             set(&mut rule, &["store", "response_body_max_bytes"], 0.into());
         }
 
         let is_too_slow = self.duration_ms > EXECUTE_TIMEOUT_MAX_MS.into();
-        if can_flow || self.loses_response || is_too_slow {
+        if self.flows_if_attached || flows_if_unstored || self.loses_response || is_too_slow {
             set(&mut rule, &["execute"], json!({ "mode": "attached" }));
         } else if self.duration_ms > 0 {
             let timeout_ms =
@@ -355,6 +360,23 @@ mod tests {
         let excess = transport(0, 0, 0, 8).excess(&compiled(&edited), &edited.to_string());
         let fitting = stream.merged_with(excess.unwrap().into()).rule_that_fits("a", "/", "");
         assert_eq!(fitting.unwrap()["store"]["response_body_max_bytes"], 0);
+    }
+
+    #[test]
+    fn a_stream_that_cannot_flow_does_not_hide_the_rule_for_one_that_can() {
+        let outcomes = json!({ "declined": [{ "status": 200, "body:state": "Refused" }] });
+        let written = json!({ "paths": ["/"], "client": { "fixed": "a" }, "outcomes": outcomes });
+        let found = |has_stream_type| {
+            let seen = Transport { has_stream_type, ..transport(0, 0, 0, 8) };
+            Exceeded::from(seen.excess(&compiled(&written), &written.to_string()).unwrap())
+        };
+
+        let fitting = found(true).rule_that_fits("a", "/", "").unwrap();
+        assert_eq!(fitting["execute"]["mode"], "attached");
+        for is_typed_first in [true, false] {
+            let both = found(is_typed_first).merged_with(found(!is_typed_first));
+            assert_eq!(both.rule_that_fits("a", "/", "").unwrap(), fitting);
+        }
     }
 
     #[test]
