@@ -2,6 +2,7 @@
 //! early.
 
 use std::env;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -43,7 +44,12 @@ const OF_THE_CALLER: [&str; 5] =
 
 /// The Cargo that runs this program.
 pub(crate) fn cargo(workspace: &Path) -> Command {
-    let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    in_workspace(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), workspace)
+}
+
+/// A `program` that builds in `workspace`, without the variables of this program's own package.
+pub(crate) fn in_workspace(program: impl AsRef<OsStr>, workspace: &Path) -> Command {
+    let mut command = Command::new(program);
     for (name, _) in env::vars_os() {
         if OF_THE_CALLER.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             command.env_remove(name);

@@ -73,7 +73,7 @@ fn build(source: &Path) -> Outcome<PathBuf> {
 
 /// A `program` of rustup with the toolchain that `source` pins. Today's compiler may refuse older code.
 fn pinned(program: &str, source: &Path) -> Command {
-    let mut command = Command::new(program);
-    command.current_dir(source).env_remove("RUSTUP_TOOLCHAIN").env_remove("CARGO");
+    let mut command = wasm::in_workspace(program, source);
+    command.env_remove("RUSTUP_TOOLCHAIN").env_remove("CARGO");
     command
 }
