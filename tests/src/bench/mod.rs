@@ -159,12 +159,12 @@ pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Repor
     if plan.peer {
         others.extend([Case::first(Proxy::Peer), Case::replayed(Proxy::Peer)]);
     }
-    let mut sites = vec![
-        Site::start(deployments[0], others, plan.workers).await?,
-        Site::start(deployments[0], vec![Case::first(Proxy::Asking)], plan.workers).await?,
-    ];
-    for &deployment in deployments {
-        let cases = vec![Case::first(Proxy::Direct), Case::replayed(Proxy::Direct)];
+    let mut sites = vec![Site::start(deployments[0], others, plan.workers).await?];
+
+    // The rule that asks is compared with a direct one, so both get the same loads.
+    let direct = deployments.iter().map(|&deployment| (deployment, Proxy::Direct));
+    for (deployment, proxy) in direct.chain([(deployments[0], Proxy::Asking)]) {
+        let cases = vec![Case::first(proxy), Case::replayed(proxy)];
         sites.push(Site::start(deployment, cases, plan.workers).await?);
     }
     let (mut samples, mut run, mut random) = (Vec::new(), 0, fastrand::Rng::with_seed(0));
