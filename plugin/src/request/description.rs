@@ -1,4 +1,4 @@
-//! Describes a request by method, path and request id, so that operators can check whether it took
+//! Describes a request by method, host, path and request id, so that operators can check whether it took
 //! effect. The descriptions are stored with the request's key, unless the rule turns off
 //! `store.request`.
 //!
@@ -44,6 +44,16 @@ pub(super) fn request(rule: &Rule, headers: &[(String, String)], other_parts: &s
     }
 
     truncate(&text, REQUEST_BYTES_MAX).to_owned()
+}
+
+/// The request's host, in lower case and without a port.
+pub(super) fn host(rule: &Rule, headers: &[(String, String)]) -> String {
+    if !rule.store.request {
+        return String::new();
+    }
+
+    let authority = truncate(header(headers, ":authority"), HOST_BYTES_MAX);
+    String::from_utf8(plain_host(authority.as_bytes())).unwrap_or_default()
 }
 
 /// The path without the parameters that `rule` hides, or `None` if there is nothing to hide. Empty

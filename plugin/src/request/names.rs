@@ -333,6 +333,7 @@ impl<'r> NameFinder<'_, 'r> {
             scope,
             host: plan.unusual_host(),
             request: description::request(rule, &plan.headers, other_parts),
+            request_host: description::host(rule, &plan.headers),
             request_id: description::request_id(rule, &plan.headers),
             label: label.to_owned(),
             client: client.to_owned(),

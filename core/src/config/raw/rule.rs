@@ -684,8 +684,8 @@ pub(in crate::config) struct Store {
     pub(in crate::config) no_store: NoStore,
     /// When the client gets the first response.
     pub(in crate::config) answer: AnswerWhen,
-    /// Whether operators see the method, path and id of a request, and the other parts of an event's key.
-    /// Set it to `false` if any of these holds a secret. Of the query, Latchkey stores only what `key`
+    /// Whether operators see the method, host, path and id of a request, and the other parts of an event's
+    /// key. Set it to `false` if any of these holds a secret. Of the query, Latchkey stores only what `key`
     /// or `label` names.
     pub(in crate::config) request: bool,
 }

@@ -36,6 +36,8 @@ pub struct Subject {
     pub host: String,
     /// Method and path of the request, without the query. Empty if the rule does not store it.
     pub request: String,
+    /// The host of that request, in lower case and without a port. Empty in old records too.
+    pub request_host: String,
     /// The latest execution's id in logs and traces. Empty if it has none.
     pub request_id: String,
     /// The header in which the service gets its key. Empty if there is none. See

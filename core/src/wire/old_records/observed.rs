@@ -130,6 +130,7 @@ impl Placeholder {
             // the store.
             subject.key = String::new();
             subject.request = String::new();
+            subject.request_host = String::new();
             if !claim.previous.is_empty() {
                 subject.rule.clear();
             }
