@@ -74,7 +74,9 @@ pub(super) async fn detail(
     let questions = history::of_key(admin, identity, &record).await?;
     let mut detail =
         View::now(admin).detail(&identity, &record, operator_actions, blocked, questions);
-    detail.summary.proposed_by = proposal.as_ref().map(|proposal| proposal.actor.clone());
+    if record.terms.second_person {
+        proposal::Proposed::of(proposal.as_ref()).show_in(&mut detail.summary);
+    }
     Ok(KeyDetail {
         replays: replays.map(|replays| replays.count),
         last_replayed_at_us: replays.and_then(|replays| replays.last_at).map(|at| at.0),

@@ -12,8 +12,9 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use latchkey_api::keys::endpoint::RequestLine;
+use latchkey_api::keys::endpoint::{PathMatch, RequestLine};
 use latchkey_api::keys::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortBy};
+use latchkey_api::keys::requests::LeftOutByPath;
 use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
 
@@ -73,9 +74,10 @@ pub(crate) async fn list(
         groups: groups(&all, &query, open.now_us),
         stuck_groups,
         stuck_groups_total,
+        left_out_by_path: left_out_by_path(&all, &query, open.now_us),
         keys: keys.iter().skip(start).take(limit).copied().cloned().collect(),
         more: open.more,
-        now_us: open.now_us,
+        now_us: admin.driver.moment().now.0,
     }))
 }
 
@@ -125,11 +127,28 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
 }
 
 fn matches_last_attempt(key: &KeySummary, query: &KeyQuery) -> bool {
+    let request = RequestLine::parse(&key.request);
     query.from_us.is_none_or(|from_us| key.attempt_at_us >= from_us)
         && query.until_us.is_none_or(|until_us| key.attempt_at_us <= until_us)
         && query.status.is_none_or(|status| key.error_status() == Some(status))
         && query.earlier_unknown.is_none_or(|wanted| key.earlier_unknown == wanted)
-        && RequestLine::parse(&key.request).matches(query.method.as_deref(), query.path.as_deref())
+        && query.host.as_ref().is_none_or(|host| host.eq_ignore_ascii_case(&key.host))
+        && request.has_method(query.method.as_deref())
+        && request.compare_path(query.path.as_deref()) == PathMatch::Yes
+}
+
+fn left_out_by_path(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> LeftOutByPath {
+    let any_path = KeyQuery { path: None, ..query.clone() };
+    let mut left_out = LeftOutByPath::default();
+    for key in all {
+        let request = RequestLine::parse(&key.request);
+        if request.compare_path(query.path.as_deref()) == PathMatch::WordForId
+            && matches(key, &any_path, now_us)
+        {
+            left_out.add(request.path);
+        }
+    }
+    left_out
 }
 
 fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {

@@ -220,12 +220,14 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
             .iter()
             .filter(|(_, record)| !proposal_pointers::needs_pointer(view, record))
             .collect();
-        let mut authors = proposal::authors(admin, &without_pointer).await?;
+        let mut proposals = proposal::of_keys(admin, &without_pointer).await?;
 
         for (identity, record) in &page {
             let mut key = view.summary(identity, record);
-            let by_pointer = proposed.keys.remove(identity).map(|proposed| proposed.author);
-            key.proposed_by = authors.remove(identity).or(by_pointer);
+            let by_pointer = proposed.keys.remove(identity).map(|key| key.proposed);
+            if let Some(proposed) = proposals.remove(identity).or(by_pointer) {
+                proposed.show_in(&mut key);
+            }
             let open = counted.entry(key.namespace.clone()).or_default();
             open.needs_person += u64::from(view.needs_person(record));
             count(open, &key, view.moment.now.0);
@@ -240,9 +242,9 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
 
     // The proposals that are left belong to keys that no page had, such as completed ones.
     let mut other_proposed = Vec::new();
-    for (identity, proposed) in proposed.keys {
-        let mut key = View::now(admin).summary(&identity, &proposed.record);
-        key.proposed_by = Some(proposed.author);
+    for (identity, proposed_keys::ProposedKey { record, proposed }) in proposed.keys {
+        let mut key = View::now(admin).summary(&identity, &record);
+        proposed.show_in(&mut key);
         counted.entry(key.namespace.clone()).or_default().needs_approval += 1;
         other_proposed.push(key);
     }

@@ -198,6 +198,7 @@ impl<'a> View<'a> {
             sent_keys: record.sent_keys().into_iter().map(sent_key).collect(),
             frees_itself_at_us: record.has_unseen_end(now).then(|| record.session_ends_at().0),
             request: subject.request.clone(),
+            host: subject.request_host.clone(),
             request_id: subject.request_id.clone(),
             compares_credential: subject.compares_credential,
             headline: headline::of_record(record, self.moment).into(),
@@ -212,6 +213,7 @@ impl<'a> View<'a> {
             has_ask_address: self.needs_decision(record) && self.address(record).is_some(),
             // Proposals are not in the record. Callers that have read them fill this in.
             proposed_by: None,
+            proposal_id: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
             attempt: record.attempt,
             attempt_at_us: record.attempt_began_at().0,

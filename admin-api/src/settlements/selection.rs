@@ -50,6 +50,7 @@ impl Template {
         let step = Step {
             identity: identity(&key.identity)?.to_hex(),
             seen: key.seen,
+            proposal: key.proposal.clone(),
             paid: self.paid.clone(),
             evidence: None,
             is_selected: true,

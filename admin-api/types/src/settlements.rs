@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Open;
 use crate::keys::operations::SuppliedResponse;
+use crate::keys::requests::RequestCount;
 
 /// The largest file, in bytes.
 pub const FILE_BYTES_MAX: usize = 8 << 20;
@@ -149,6 +150,9 @@ pub struct SettlementPreview {
     pub sample: Option<String>,
     /// How many keys would change.
     pub changes: usize,
+    /// The hosts and paths of these keys.
+    #[serde(default)]
+    pub requests: Vec<RequestCount>,
     /// Stands for these changes, and for the keys as they are now.
     pub seen: String,
     /// The table to confirm, up to 500 rows: problems, then changes, then stuck keys without a line,

@@ -8,6 +8,30 @@ use super::WHY;
 use super::world::{World, identity};
 
 #[test]
+fn the_command_of_a_preview_settles_nothing_once_another_key_has_got_stuck() {
+    let world = World::start();
+    world.hold_after("order-1", 500);
+    let file = world.home.path("export.csv");
+    std::fs::write(&file, "order;status\n1;paid\n2;failed\n").unwrap();
+    let mut settle = vec!["keys", "settle", file.to_str().unwrap(), "--key", "order-{order}"];
+    settle.extend(["--paid", "paid", "--unpaid", "failed", "--exported-at", "now", "--dry-run"]);
+    let printed = || {
+        let preview = world.run(&settle).ok().err;
+        preview.lines().find_map(|line| line.strip_prefix("  latchkey ")).unwrap().replace('\'', "")
+    };
+    let confirm = |printed: &str| world.run(&printed.split(' ').chain(WHY).collect::<Vec<_>>());
+
+    let of_one = printed();
+    world.hold_after("order-2", 500);
+    let refused = confirm(&of_one).code(1).err;
+    for part in ["1 not paid: release.", "have changed since the preview"] {
+        assert!(refused.contains(part), "{part}: {refused}");
+    }
+    assert_eq!(world.json(&["keys", "list", "--state", "held"])["total"], 2);
+    assert_eq!(confirm(&printed()).ok().out, "Done: 1 resolved. 1 released.\n");
+}
+
+#[test]
 fn a_file_settles_keys_and_comes_back_with_their_results() {
     let world = World::start();
     (1..=4).for_each(|number| world.hold_after(&format!("order-{number}"), 500));

@@ -5,7 +5,7 @@
 
 use latchkey_api::audit::{Action, AuditedKey, RecordedResponse};
 use latchkey_api::keys::doubts::Doubt;
-use latchkey_api::keys::operations::SeenKey;
+use latchkey_api::keys::operations::{Proposal, SeenKey};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use latchkey_core::record::{Fence, Outcome, Record};
@@ -23,6 +23,8 @@ pub(crate) struct Change {
     pub(super) identity: Identity,
     /// The version of the key that the operator saw. The store changes no other version.
     pub(super) seen: SeenKey,
+    /// The proposal that they saw, as in [`Target::proposal`].
+    pub(super) seen_proposal: Option<String>,
     pub(super) step: Step,
     pub(super) action: Action,
     /// Whether to change the key even while its request is running.
@@ -64,17 +66,20 @@ pub(super) enum Step {
     Propose(Box<Draft>),
     /// Nothing, because these doubts speak against the change, or because of what `detail` says.
     Doubted { doubts: Vec<Doubt>, detail: String },
+    /// Nothing, because the proposal is not the one that the operator saw. This one waits now.
+    ProposalChanged(Option<Box<Proposal>>),
     /// Nothing, because the result is known already, such as "not found" or a failed read.
     Skip(Result<Reply, StoreError>),
 }
 
 impl Change {
     /// A change to a key that has not been found yet.
-    pub(super) fn new(actor: &Actor, key: Target, what: &What) -> Self {
+    pub(super) fn new(actor: &Actor, key: &Target, what: &What) -> Self {
         let (action, force) = what.action();
         Self {
             identity: key.identity,
             seen: key.seen,
+            seen_proposal: key.proposal.clone(),
             step: Step::Skip(Ok(Reply::Operator(OperatorReply::NotFound))),
             action,
             force,

@@ -2,15 +2,17 @@
 //! delete it, delay its expiry, or reopen an order so that it can be paid again.
 
 use latchkey_api::audit::Action;
-use latchkey_api::keys::operations::SeenKey;
+use latchkey_api::keys::operations::{SeenKey, Selected};
 use latchkey_core::doubt::Decision;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::{Outcome, Subject};
+use latchkey_core::record::{Outcome, Record, Subject};
 use latchkey_state::StoreError;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 
 use super::grounds::Grounds;
 use crate::auth::Actor;
+use crate::http::problem::ApiResult;
+use crate::keys::names::identity;
 
 /// What an operator does to one or several keys.
 pub(super) struct Command {
@@ -26,10 +28,25 @@ pub(crate) struct Requester<'a> {
 }
 
 /// A key, in the version that the operator saw.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Target {
     pub(crate) identity: Identity,
     pub(crate) seen: SeenKey,
+    /// The id of the proposal that they saw, or empty for none. `None` if they have not looked.
+    pub(crate) proposal: Option<String>,
+}
+
+impl Target {
+    /// The key as `record` has it.
+    pub(crate) const fn of(identity: Identity, record: &Record) -> Self {
+        let seen = SeenKey { fence: record.fence.0, revision: record.revision };
+        Self { identity, seen, proposal: None }
+    }
+
+    /// The key that a request names.
+    pub(crate) fn selected(key: Selected) -> ApiResult<Self> {
+        Ok(Self { identity: identity(&key.identity)?, seen: key.seen, proposal: key.proposal })
+    }
 }
 
 /// A change to a key.

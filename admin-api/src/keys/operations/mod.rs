@@ -16,13 +16,11 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::operations::{
-    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, SeenKey,
-    Selected,
+    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, Selected,
 };
 use latchkey_api::problem::Code;
 use tracing::Instrument as _;
 
-use super::names::identity;
 use crate::Admin;
 use crate::auth::Actor;
 use crate::auth::extract::Operator;
@@ -71,10 +69,11 @@ pub(crate) async fn release(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
     Path(identity_hex): Path<String>,
-    Body(Release { seen, reason, force, despite }, _memory_permit): Body<Release>,
+    Body(Release { seen, proposal, reason, force, despite }, _memory_permit): Body<Release>,
 ) -> ApiResult<Response> {
     let what = What::Release { force, grounds: Grounds::OneKey { despite } };
-    change_one_key(admin, &actor, &identity_hex, seen, Command { reason, what }).await
+    let key = Selected { identity: identity_hex, seen, proposal };
+    change_one_key(admin, &actor, key, Command { reason, what }).await
 }
 
 /// Resolve a key: record its result
@@ -95,10 +94,11 @@ pub(crate) async fn resolve(
     Path(identity_hex): Path<String>,
     Body(resolve, _memory_permit): Body<Resolve, RESOLVE_BYTES_MAX>,
 ) -> ApiResult<Response> {
-    let Resolve { seen, reason, force, status, response, despite } = resolve;
+    let Resolve { seen, proposal, reason, force, status, response, despite } = resolve;
     let grounds = Grounds::OneKey { despite };
     let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
-    change_one_key(admin, &actor, &identity_hex, seen, Command { reason, what }).await
+    let key = Selected { identity: identity_hex, seen, proposal };
+    change_one_key(admin, &actor, key, Command { reason, what }).await
 }
 
 /// Delete a finished key
@@ -117,10 +117,11 @@ pub(crate) async fn forget(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
     Path(identity_hex): Path<String>,
-    Body(Forget { seen, reason, despite }, _memory_permit): Body<Forget>,
+    Body(Forget { seen, proposal, reason, despite }, _memory_permit): Body<Forget>,
 ) -> ApiResult<Response> {
     let what = What::Forget { grounds: Grounds::OneKey { despite } };
-    change_one_key(admin, &actor, &identity_hex, seen, Command { reason, what }).await
+    let key = Selected { identity: identity_hex, seen, proposal };
+    change_one_key(admin, &actor, key, Command { reason, what }).await
 }
 
 /// Release several keys
@@ -189,10 +190,7 @@ async fn change_several_keys(
         return Err(ApiError::unprocessable(why));
     }
 
-    let mut selected = Vec::with_capacity(keys.len());
-    for key in keys {
-        selected.push(Target { identity: identity(&key.identity)?, seen: key.seen });
-    }
+    let selected = keys.into_iter().map(Target::selected).collect::<ApiResult<_>>()?;
 
     // A separate task continues if the operator closes the tab after confirming.
     let actor = actor.clone();
@@ -204,16 +202,15 @@ async fn change_several_keys(
     Ok(Json(BulkOperated { results }))
 }
 
-/// Does `command` to one key, if it is still as the operator has `seen` it. The response's status
+/// Does `command` to one key, if it is still as the operator has seen it. The response's status
 /// follows from the outcome, such as 409 if the key has changed.
 async fn change_one_key(
     admin: Arc<Admin>,
     actor: &Actor,
-    identity_hex: &str,
-    seen: SeenKey,
+    key: Selected,
     command: Command,
 ) -> ApiResult<Response> {
-    let keys = vec![Target { identity: identity(identity_hex)?, seen }];
+    let keys = vec![Target::selected(key)?];
     let mut results = run(admin, actor, keys, command).await?;
     let operated = results.pop().ok_or_else(|| ApiError::not_found("key"))?;
     let status =

@@ -4,7 +4,7 @@
 //! A *proposal* is a change that waits for a second operator's approval. `force` says that the
 //! operator has allowed the change even while the key's request is running.
 
-use latchkey_api::keys::operations::{Operated, OperationOutcome};
+use latchkey_api::keys::operations::{Operated, OperationOutcome, Proposal};
 use latchkey_core::operation::{OperatorReply, Reply};
 use latchkey_state::StoreError;
 
@@ -70,6 +70,12 @@ pub(super) fn of(
         }
         Some(Err(_)) | None => (OperationOutcome::Unknown, UNKNOWN),
     }
+}
+
+/// For an operator who has seen another proposal than the one that is `waiting` now.
+pub(super) fn proposal_changed(waiting: Option<&Proposal>) -> String {
+    let now = waiting.map_or_else(|| "No proposal waits now.".to_owned(), Proposal::sentence);
+    format!("The key's proposal has changed since you looked. You changed nothing. {now}")
 }
 
 /// For a resolved or kept key, replaces the sentence with one that names the key's expiry. Does

@@ -10,6 +10,7 @@
 
 use std::collections::HashMap;
 
+use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::operations::Proposal;
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
@@ -133,6 +134,25 @@ pub(super) struct Lookup {
     pub(super) waiting: Option<Proposal>,
 }
 
+/// What a list says about the proposal that waits for a key. Both are empty if none does.
+#[derive(Default)]
+pub(crate) struct Proposed {
+    id: String,
+    pub(crate) author: Option<String>,
+}
+
+impl Proposed {
+    pub(crate) fn of(waiting: Option<&Proposal>) -> Self {
+        let Some(proposal) = waiting else { return Self::default() };
+        Self { id: proposal.id.clone(), author: Some(proposal.actor.clone()) }
+    }
+
+    pub(crate) fn show_in(self, key: &mut KeySummary) {
+        key.proposal_id = Some(self.id);
+        key.proposed_by = self.author;
+    }
+}
+
 /// A proposal that is not stored yet.
 pub(super) struct Draft {
     pub(super) proposal: Proposal,
@@ -178,31 +198,33 @@ pub(super) async fn find(admin: &Admin, identity: Identity, record: &Record) -> 
     Ok(Lookup { stored_id, waiting: waiting(admin, stored, record).await? })
 }
 
-/// Who has proposed a change, for those of `keys` whose proposal waits. The store gets one call.
-pub(crate) async fn authors(
+/// What is proposed for each of `keys` that needs a second person. The store gets one call.
+pub(crate) async fn of_keys(
     admin: &Admin,
     keys: &[&(Identity, Record)],
-) -> ApiResult<HashMap<Identity, String>> {
-    let mut authors = HashMap::new();
+) -> ApiResult<HashMap<Identity, Proposed>> {
+    let mut proposed = HashMap::new();
     let mut keys = keys.to_vec();
     keys.retain(|(_, record)| record.terms.second_person);
     let names: Vec<Name> = keys.iter().map(|(identity, _)| Name(identity.0)).collect();
-    let Some(first_name) = names.first() else { return Ok(authors) };
+    let Some(first_name) = names.first() else { return Ok(proposed) };
 
     // Lists must work while the secret's file is missing. Nobody can approve during that time.
     let Ok(cipher) = Cipher::new(&admin.settings.secrets, *first_name).await else {
-        return Ok(authors);
+        return Ok(proposed);
     };
 
     let rows = table(admin, cipher).get_all(&names).await;
     for ((identity, record), row) in keys.into_iter().zip(rows) {
         // One unreadable proposal must not hide all stuck keys. Its key's page shows the error.
-        let Ok(Some(stored)) = row else { continue };
-        if let Some(proposal) = waiting(admin, stored, record).await? {
-            authors.insert(*identity, proposal.actor);
-        }
+        let proposal = match row {
+            Ok(Some(stored)) => waiting(admin, stored, record).await?,
+            Ok(None) => None,
+            Err(_) => continue,
+        };
+        proposed.insert(*identity, Proposed::of(proposal.as_ref()));
     }
-    Ok(authors)
+    Ok(proposed)
 }
 
 /// The `stored` proposal, unless it has ended: it has expired, the key has changed, or its author
@@ -323,7 +345,7 @@ pub(super) async fn remove(
 }
 
 /// Whether `second` asks for the same change as `first`, and so can approve it.
-pub(super) fn is_same_change(first: &Proposal, second: &Proposal) -> bool {
+pub(crate) fn is_same_change(first: &Proposal, second: &Proposal) -> bool {
     // `despite` lists the warnings ("doubts") that an operator has overridden. Some may have ended
     // since `first`, but the first operator must have seen each that remains.
     let has_seen_doubts = second.despite.iter().all(|kind| first.despite.contains(kind));
@@ -343,7 +365,22 @@ pub(super) fn is_same_change(first: &Proposal, second: &Proposal) -> bool {
     comparable == *second
 }
 
+/// Whether the proposal that is `waiting` differs from the one whose id the author of `own` has
+/// `seen`. An empty id means that they saw none, and a caller without an id has not looked.
+///
+/// Anna proposes a release, and Ben opens the key. Anna withdraws her proposal, or corrects it.
+/// Ben's approval must then neither bring the release back, nor replace the correction.
+pub(super) fn has_changed(seen: Option<&str>, waiting: Option<&Proposal>, own: &Proposal) -> bool {
+    match (seen, waiting) {
+        (None, _) => false,
+        (Some(seen), None) => !seen.is_empty(),
+        // A change that is sent again finds the proposal that it has made.
+        (Some(_), Some(first)) if is_same_author(first, own) && is_same_change(first, own) => false,
+        (Some(seen), Some(first)) => seen != first.id,
+    }
+}
+
 /// Whether both have the same author. `Anna` is no second person for `anna`.
-pub(super) fn is_same_author(first: &Proposal, second: &Proposal) -> bool {
+pub(crate) fn is_same_author(first: &Proposal, second: &Proposal) -> bool {
     names::is_same_person(&first.actor, &second.actor)
 }

@@ -12,7 +12,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_state::Name;
 
-use super::proposal;
+use super::proposal::{self, Proposed};
 use super::proposal_pointers::table;
 use crate::Admin;
 use crate::http::problem::ApiResult;
@@ -24,7 +24,7 @@ const POINTERS_MAX: usize = 2_000;
 /// A key whose proposal waits.
 pub(crate) struct ProposedKey {
     pub(crate) record: Record,
-    pub(crate) author: String,
+    pub(crate) proposed: Proposed,
 }
 
 /// The keys to which pointers lead.
@@ -50,11 +50,13 @@ pub(crate) async fn read(admin: &Admin) -> ApiResult<ProposedKeys> {
     let records: Vec<(Identity, Record)> = found.into_iter().flatten().collect();
 
     let borrowed: Vec<_> = records.iter().collect();
-    let mut authors = proposal::authors(admin, &borrowed).await?;
+    let mut proposals = proposal::of_keys(admin, &borrowed).await?;
     let mut keys = HashMap::new();
     for (identity, record) in records {
-        if let Some(author) = authors.remove(&identity) {
-            keys.insert(identity, ProposedKey { record, author });
+        if let Some(proposed) = proposals.remove(&identity)
+            && proposed.author.is_some()
+        {
+            keys.insert(identity, ProposedKey { record, proposed });
         }
     }
     Ok(ProposedKeys { keys, is_cut })

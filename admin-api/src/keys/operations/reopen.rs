@@ -16,7 +16,7 @@ use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use latchkey_api::audit::{Action, AuditEntry, AuditedKey, Phase};
-use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
+use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_api::keys::orders::{Reopen, UPSTREAM_KEY_MAX};
 use latchkey_core::key::identity::Identity;
 use latchkey_state::endpoint::STORE_TIMEOUT;
@@ -88,6 +88,7 @@ pub(crate) async fn reopen(
     };
 
     let what = What::Reopen { upstream_key, fence: request.fence };
+    let order = Target { proposal: request.proposal.clone(), ..order };
     let change = prepare(&admin, by, order, &what, Instant::now() + STORE_TIMEOUT).await?;
     let is_bulk = false;
     let operated = commit(admin, &actor, reason, vec![change], is_bulk).await?.pop();
@@ -161,9 +162,9 @@ async fn find_among(
             }
         }
 
-        let seen = SeenKey { fence: record.fence.0, revision: record.revision };
         let upstream_key = named.upstream_key().to_owned();
-        if found.replace(FoundTry { order: Target { identity, seen }, upstream_key }).is_some() {
+        if found.replace(FoundTry { order: Target::of(identity, &record), upstream_key }).is_some()
+        {
             let why = "Several orders have a try with this upstream key. Nothing was changed. Add \
                        the `identity` of one order.";
             return Err(ApiError::unprocessable(why));

@@ -216,7 +216,7 @@ async fn send_to_store(admin: &Admin, intents: &[Intent]) -> StoreResults {
                     change.needs_pointer,
                 ));
             }
-            Step::Doubted { .. } | Step::Skip(_) => {}
+            Step::Doubted { .. } | Step::ProposalChanged(_) | Step::Skip(_) => {}
         }
     }
 
@@ -248,6 +248,10 @@ impl StoreResults {
             Step::Doubted { doubts, detail } => {
                 let refused = operated(change, (OperationOutcome::Refused, detail));
                 return Operated { doubts: doubts.clone(), ..refused };
+            }
+            Step::ProposalChanged(waiting) => {
+                let detail = outcome::proposal_changed(waiting.as_deref());
+                return operated(change, (OperationOutcome::Changed, &detail));
             }
             Step::Skip(result) => Some(result.clone().map_err(ChangeError::Store)),
             Step::Propose(draft) => match self.proposed.next() {

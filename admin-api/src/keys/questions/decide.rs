@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
+use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_api::problem::Code;
 use latchkey_core::doubt::{Case, Decision, Evidence, NamedBy};
 use latchkey_core::label::Standing;
@@ -235,8 +235,7 @@ async fn change_key(
         format!("The service has answered \"{answer}\" for attempt {}.", record.attempt)
     };
 
-    let target =
-        Target { identity, seen: SeenKey { fence: record.fence.0, revision: record.revision } };
+    let target = Target::of(identity, record);
     let requester = Requester { actor: &actor, reason: &reason };
     let change = prepare(admin, requester, target, what, Instant::now() + STORE_TIMEOUT).await?;
     let is_bulk = false;

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use data_encoding::BASE64;
+use latchkey_api::keys::requests::{RequestCount, count_requests};
 use latchkey_api::settlements::{MatchBy, SettleChoices, SettlementPreview, TypeColumn};
 use sha2::{Digest as _, Sha256};
 
@@ -41,6 +42,7 @@ pub(crate) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
         notes: notes(&plan, &keys_without_line),
         sample: plan.rulings.iter().find_map(|ruling| ruling.paid.as_ref()).map(Paid::text),
         changes: plan.tally().left(),
+        requests: changed_requests(&plan),
         seen: BASE64.encode(&digests),
         rows: rows.first(),
         rows_left_out: rows.left_out(),
@@ -53,6 +55,12 @@ pub(crate) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
         columns: plan.table.columns,
         choices: plan.choices,
     }
+}
+
+fn changed_requests(plan: &Plan) -> Vec<RequestCount> {
+    let changed = plan.rulings.iter().filter_map(Ruling::changed_key);
+    let subjects = changed.map(|index| &plan.keys[index].record.subject);
+    count_requests(subjects.map(|subject| (&*subject.request_host, &*subject.request)))
 }
 
 /// Drops the changes that the operator's preview did not have. `seen` comes from that preview: the

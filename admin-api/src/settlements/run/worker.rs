@@ -300,7 +300,7 @@ async fn search_others(admin: &Admin, actor: &Actor, part: &Part) -> HashMap<Ide
     for step in part.steps() {
         let is_selected_decision = step.is_selected && step.keep_days.is_none();
         if is_selected_decision && let Ok(identity) = step.identity() {
-            keys.push(Target { identity, seen: step.seen });
+            keys.push(Target { identity, seen: step.seen, proposal: None });
         }
     }
     if keys.is_empty() {
@@ -330,7 +330,8 @@ async fn prepare(
         (None, None) => What::Release { force, grounds },
     };
 
-    let key = Target { identity: step.identity()?, seen: step.seen };
+    let key =
+        Target { identity: step.identity()?, seen: step.seen, proposal: step.proposal.clone() };
     operations::prepare_with(admin, by, key, &what, others, Instant::now() + STORE_TIMEOUT).await
 }
 

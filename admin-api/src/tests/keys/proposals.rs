@@ -1,4 +1,4 @@
-//! How proposals end without an approval.
+//! How proposals end without an approval, and what a late approval does.
 
 use latchkey_api::access::Role;
 use latchkey_api::audit::{Action, Phase};
@@ -52,6 +52,49 @@ async fn its_author_withdraws_a_proposal_and_another_operator_declines_it() {
         assert_eq!(change(&ben, "release", json!({})).await, "needs_approval");
         assert_eq!(key(&anna).await["state"], "held");
     }
+}
+
+#[tokio::test]
+async fn a_change_does_nothing_if_the_proposal_is_not_the_one_that_was_seen() {
+    for meanwhile in ["withdraw", "correct", "propose"] {
+        let anna = World::start().await;
+        let ben = hold(&anna, "a").await;
+        if meanwhile != "propose" {
+            propose(&anna).await;
+        }
+        let seen = ben.get("/keys").await["keys"][0]["proposal_id"].take();
+        assert_eq!(key(&ben).await["proposal_id"], seen);
+
+        if meanwhile == "withdraw" {
+            assert_eq!(end(&anna, "withdraw", &seen).await.status, 200);
+        } else {
+            assert_eq!(change(&anna, "resolve", json!({ "status": 201 })).await, "needs_approval");
+        }
+        let waiting = key(&ben).await["proposal"].take();
+
+        assert_eq!(change(&ben, "release", json!({ "proposal": seen })).await, "changed");
+        let selected = json!({ "identity": identity("a").to_hex(), "seen": ben.seen("a").await, "proposal": seen });
+        let bulk = ben.post("/keys/release", &json!({ "keys": [selected], "reason": "b" })).await;
+        let detail = bulk.json()["results"][0]["detail"].take();
+        let news = if waiting.is_null() { "No proposal waits" } else { "record the status 201" };
+        assert!(detail.as_str().unwrap().contains(news), "{meanwhile}: {detail}");
+
+        let now = key(&ben).await;
+        assert_eq!((&now["proposal"], &now["state"]), (&waiting, &json!("held")), "{meanwhile}");
+    }
+}
+
+#[tokio::test]
+async fn a_proposal_can_be_sent_again_and_is_approved_by_its_id() {
+    let anna = World::start().await;
+    let ben = hold(&anna, "a").await;
+    for _ in 0..2 {
+        assert_eq!(change(&anna, "release", json!({ "proposal": "" })).await, "needs_approval");
+    }
+
+    assert_eq!(change(&ben, "release", json!({ "proposal": "" })).await, "changed");
+    let id = key(&ben).await["proposal_id"].take();
+    assert_eq!(change(&ben, "release", json!({ "proposal": id })).await, "released");
 }
 
 #[tokio::test]
@@ -144,9 +187,15 @@ async fn prepared_release(world: &World, actor: &Actor) -> Change {
         What::Release { force: false, grounds: Grounds::Selection { has_service_stopped: false } };
     let deadline = Instant::now() + std::time::Duration::from_secs(600);
     let by = Requester { actor, reason: "checked" };
-    prepare(&world.plane.0, by, Target { identity: identity("a"), seen }, &what, deadline)
-        .await
-        .unwrap()
+    prepare(
+        &world.plane.0,
+        by,
+        Target { identity: identity("a"), seen, proposal: None },
+        &what,
+        deadline,
+    )
+    .await
+    .unwrap()
 }
 
 #[tokio::test]

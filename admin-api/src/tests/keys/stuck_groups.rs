@@ -83,6 +83,39 @@ async fn each_incident_is_a_group_whatever_its_ids_and_older_keys_stand_apart() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_host_has_its_own_group_and_so_have_keys_without_a_stored_host() {
+    let world = World::start().await;
+    for (name, host) in
+        [("eu-1", "eu.example"), ("us", "us.example"), ("eu-2", "eu.example"), ("old", "")]
+    {
+        let mut claim = claim(name, OnAmbiguous::Hold, 1);
+        host.clone_into(&mut claim.subject.request_host);
+        attempt(&world, claim, FailKind::Ambiguous, Some(500)).await;
+        pass(&world, 1).await;
+    }
+
+    let [eu, old, us] = groups(&world).await.try_into().unwrap();
+    assert!(eu.endpoint().ends_with(" on eu.example"), "{eu:?}");
+    assert_eq!(keys_of(&world, &eu).await, ["eu-1", "eu-2"]);
+    assert_eq!(keys_of(&world, &us).await, ["us"]);
+    assert_eq!(keys_of(&world, &old).await, ["old"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_says_which_keys_its_path_leaves_out_for_a_word_in_place_of_an_id() {
+    let world = World::start().await;
+    get_stuck(&world, "number", "POST /users/17/pay", Some(500)).await;
+    get_stuck(&world, "word", "POST /users/anna/pay", Some(500)).await;
+    get_stuck(&world, "other-status", "POST /users/omar/pay", Some(502)).await;
+    get_stuck(&world, "other-endpoint", "POST /users/anna/refund", Some(500)).await;
+
+    let path = Some("/users/{id}/pay".to_owned());
+    let page = list(&world, &KeyQuery { path, status: Some(500), ..KeyQuery::default() }).await;
+    assert_eq!((page.total, page.left_out_by_path.keys), (1, 1));
+    assert_eq!(page.left_out_by_path.paths, ["/users/anna/pay"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_quiet_services_incident_stays_in_one_piece_until_a_long_pause() {
     let world = World::start().await;
     for (number, pause_s) in [70, 110, 50, 90, 400, 60].into_iter().enumerate() {

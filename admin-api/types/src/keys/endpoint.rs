@@ -15,6 +15,18 @@ pub struct RequestLine<'a> {
     pub path: &'a str,
 }
 
+/// Whether a filter selects a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PathMatch {
+    /// It does.
+    Yes,
+    /// It does not, but only because `{id}` never stands for a word. Otherwise `/v1/{id}` would
+    /// select `/v1/refunds`.
+    WordForId,
+    /// It is another path.
+    No,
+}
+
 impl<'a> RequestLine<'a> {
     /// Reads a key's `request`. For a webhook's event, further words follow the path.
     #[must_use]
@@ -25,23 +37,34 @@ impl<'a> RequestLine<'a> {
         Self { method, path }
     }
 
-    /// Whether the request passes the filters for its `method` and its `path`.
+    /// Whether the request passes the filter for its `method`.
     #[must_use]
-    pub fn matches(self, method: Option<&str>, path: Option<&str>) -> bool {
+    pub fn has_method(self, method: Option<&str>) -> bool {
         method.is_none_or(|method| method.eq_ignore_ascii_case(self.method))
-            && path.is_none_or(|pattern| self.has_path(pattern))
     }
 
-    /// Whether `pattern` is the path, with `{id}` for any of its ids. `{id}` never stands for a
-    /// word, so `/v1/{id}` does not select `/v1/refunds`.
-    fn has_path(self, pattern: &str) -> bool {
-        let wanted = pattern.split('/');
-        let segments = self.path.split('/');
-        if wanted.clone().count() != segments.clone().count() {
-            return false;
+    /// Compares the path with a filter's `pattern`, which has `{id}` for any id.
+    #[must_use]
+    pub fn compare_path(self, pattern: Option<&str>) -> PathMatch {
+        let Some(pattern) = pattern else { return PathMatch::Yes };
+        if pattern.split('/').count() != self.path.split('/').count() {
+            return PathMatch::No;
         }
 
-        wanted.zip(segments).all(|(wanted, own)| wanted == own || wanted == without_ids(own))
+        let mut result = PathMatch::Yes;
+        for (wanted, own) in pattern.split('/').zip(self.path.split('/')) {
+            if wanted == own || wanted == without_ids(own) {
+                continue;
+            }
+
+            // In `{id}:cancel`, only the part before the action can be an id.
+            let action = own.find(':').map_or("", |colon| &own[colon..]);
+            if wanted.strip_prefix(ID) != Some(action) {
+                return PathMatch::No;
+            }
+            result = PathMatch::WordForId;
+        }
+        result
     }
 }
 
@@ -101,13 +124,23 @@ mod tests {
 
     #[test]
     fn a_path_selects_neither_longer_paths_nor_words_in_place_of_ids() {
-        let selects = |pattern, request| RequestLine::parse(request).matches(None, Some(pattern));
-        assert!(selects("/orders/{id}", "POST /orders/17"));
-        assert!(selects("/orders/17", "POST /orders/17"));
-        assert!(selects("/hooks", "POST /hooks (invoice.paid)"));
-        assert!(!selects("/orders/{id}", "POST /orders/import"));
-        assert!(!selects("/orders/{id}", "POST /orders/17/refund"));
-        assert!(!selects("/orders/1", "POST /orders/17"));
-        assert!(!selects("/orders", ""));
+        for (pattern, request, result) in [
+            ("/orders/{id}", "POST /orders/17", PathMatch::Yes),
+            ("/orders/17", "POST /orders/17", PathMatch::Yes),
+            ("/hooks", "POST /hooks (invoice.paid)", PathMatch::Yes),
+            ("/orders/{id}", "POST /orders/import", PathMatch::WordForId),
+            ("/jobs/{id}:cancel", "POST /jobs/nightly:cancel", PathMatch::WordForId),
+            ("/jobs/{id}:cancel", "POST /jobs/nightly:start", PathMatch::No),
+            ("/users/{id}/pay", "POST /users/anna/refund", PathMatch::No),
+            ("/orders/{id}", "POST /orders/17/refund", PathMatch::No),
+            ("/orders/1", "POST /orders/17", PathMatch::No),
+            ("/orders", "", PathMatch::No),
+        ] {
+            assert_eq!(
+                RequestLine::parse(request).compare_path(Some(pattern)),
+                result,
+                "{request}"
+            );
+        }
     }
 }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use super::requests::LeftOutByPath;
 use super::stuck_groups::StuckGroup;
 use super::summary::{Cause, KeyState, KeySummary};
 use crate::Named as _;
@@ -63,6 +64,9 @@ pub struct KeyQuery {
     /// Only requests with this whole path. `{id}` stands for any id, as in `/users/{id}/messages`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
+    /// Only requests to this host, without its port. Empty for keys that have not stored theirs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Only keys whose last attempt got this status.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(maximum = 65535))]
@@ -133,6 +137,9 @@ pub struct KeyPage {
     /// How many such groups there are.
     #[serde(default)]
     pub stuck_groups_total: usize,
+    /// The keys that would match if `{id}` in `path` stood for words too.
+    #[serde(default)]
+    pub left_out_by_path: LeftOutByPath,
     /// Whether the store has more open keys than the server looked at. Stuck keys come first, up to 50,000.
     /// To see more keys that wait for a retry, ask for their `state`.
     pub more: bool,
@@ -216,6 +223,7 @@ impl KeyQuery {
             ("gateway", self.gateway.clone()),
             ("method", self.method.clone()),
             ("path", self.path.clone()),
+            ("host", self.host.clone()),
             ("status", self.status.map(|status| status.to_string())),
             ("cause", self.cause.map(|cause| cause.name().to_owned())),
             ("since", self.from_us.map(&time)),

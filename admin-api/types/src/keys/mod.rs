@@ -10,6 +10,8 @@ pub mod list;
 pub mod lookup;
 pub mod operations;
 pub mod orders;
+pub mod requests;
+pub mod rerun;
 mod responses;
 pub mod retention;
 pub mod stored_errors;

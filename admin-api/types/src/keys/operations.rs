@@ -40,6 +40,9 @@ pub struct SeenKey {
 pub struct Release {
     /// The version of the key that you saw.
     pub seen: SeenKey,
+    /// The key's `proposal_id` that you saw. If that has changed, your change does nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<String>,
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
     pub reason: String,
@@ -58,6 +61,9 @@ pub struct Release {
 pub struct Resolve {
     /// The version of the key that you saw.
     pub seen: SeenKey,
+    /// The key's `proposal_id` that you saw. If that has changed, your change does nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<String>,
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
     pub reason: String,
@@ -90,7 +96,7 @@ pub struct SuppliedResponse {
     pub body: String,
 }
 
-/// A change that waits for a second operator. To approve it, send the same change.
+/// A change that waits for a second operator. To approve it, send the same change with its `id` as `proposal`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Proposal {
@@ -144,6 +150,9 @@ pub struct EndProposal {
 pub struct Forget {
     /// The version of the key that you saw.
     pub seen: SeenKey,
+    /// The key's `proposal_id` that you saw. If that has changed, your change does nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<String>,
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
     pub reason: String,
@@ -206,6 +215,9 @@ pub struct Selected {
     pub identity: String,
     /// The version of the key that you saw.
     pub seen: SeenKey,
+    /// The key's `proposal_id` that you saw. If that has changed, your change does nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<String>,
 }
 
 /// The result of an operation on a key.
@@ -264,7 +276,7 @@ pub enum OperationOutcome {
     Refused,
     /// The key has just changed, and can be deleted in a few seconds; nothing was changed.
     TooSoon,
-    /// The key has changed since it was seen; nothing was changed.
+    /// The key or its proposal has changed since it was seen; nothing was changed.
     Changed,
     /// The key does not exist.
     NotFound,
@@ -370,7 +382,11 @@ impl Selected {
     /// Selects `key` as you saw it.
     #[must_use]
     pub fn of(key: &KeySummary) -> Self {
-        Self { identity: key.identity.clone(), seen: SeenKey::of(key) }
+        Self {
+            identity: key.identity.clone(),
+            seen: SeenKey::of(key),
+            proposal: key.proposal_id.clone(),
+        }
     }
 }
 

@@ -3,6 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::operations::Selected;
+
 use super::headline::Headline;
 use crate::Open;
 
@@ -59,6 +61,9 @@ pub struct Reopen {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(pattern = "^[0-9a-fA-F]{64}$"))]
     pub identity: Option<String>,
+    /// The order's `proposal_id` that you saw. If that has changed, your change does nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<String>,
 }
 
 /// The latest `most` of `tries`, and the current one.
@@ -78,14 +83,15 @@ pub fn with_upstream_key<'t>(tries: &'t [OrderTry], upstream_key: &str) -> Optio
 }
 
 impl OrderTry {
-    /// The call by which an operator says that none of its attempts has paid the order with this `identity`.
+    /// The call by which an operator says that none of its attempts has paid the `order`.
     #[must_use]
-    pub fn reopening(&self, identity: &str, reason: String) -> Reopen {
+    pub fn reopening(&self, order: Selected, reason: String) -> Reopen {
         Reopen {
             upstream_key: self.upstream_key.clone(),
             fence: Some(self.fence),
             reason,
-            identity: Some(identity.to_owned()),
+            identity: Some(order.identity),
+            proposal: order.proposal,
         }
     }
 }

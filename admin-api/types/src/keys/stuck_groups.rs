@@ -1,7 +1,7 @@
 //! Sorts stuck keys into groups that probably have one cause, such as a bad deploy. An operator can
 //! then decide a whole group, and leave alone the keys that got stuck for another reason.
 //!
-//! The keys of a group have the same rule and endpoint, and their last attempts have failed in the
+//! The keys of a group have the same rule, host and endpoint, and their last attempts have failed in the
 //! same way, without a long pause in between. Nothing is stored: the server groups the keys of a
 //! list, and a confirmation groups those of its selection.
 
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::endpoint::{RequestLine, common_pattern, without_ids};
 use super::list::KeyQuery;
+use super::requests::on_host;
 use super::summary::{Cause, KeyState, KeySummary};
 use crate::Open;
 use crate::text::{count, many, span};
@@ -41,6 +42,9 @@ pub struct StuckGroup {
     pub method: String,
     /// Their requests' path, with `{id}` for ids that differ. Empty if the rule does not store requests.
     pub path: String,
+    /// Their requests' host, if other groups have another one. Empty if it was not stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Why their last attempts ended without a result. None if they are still running.
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Cause>))]
     pub cause: Option<Open<Cause>>,
@@ -65,6 +69,7 @@ pub struct StuckGroup {
 struct Failure<'a> {
     namespace: &'a str,
     rule: &'a str,
+    host: &'a str,
     method: &'a str,
     endpoint: String,
     cause: Option<&'static str>,
@@ -78,6 +83,7 @@ impl<'a> Failure<'a> {
         Self {
             namespace: &key.namespace,
             rule: &key.rule,
+            host: &key.host,
             method: request.method,
             endpoint: without_ids(request.path),
             cause: key.cause.map(|cause| cause.name()),
@@ -101,6 +107,11 @@ pub fn stuck_groups<'a>(keys: impl IntoIterator<Item = &'a KeySummary>) -> Vec<S
             let pause_us = usual_gap_us(period).saturating_mul(PAUSE_GAPS).max(PAUSE_MIN_US);
             groups.extend(split_at_pauses(period, pause_us).filter_map(StuckGroup::of));
         }
+    }
+
+    // Most services have one host, which needs no mention.
+    if groups.windows(2).all(|pair| pair[0].host == pair[1].host) {
+        groups.iter_mut().for_each(|group| group.host = None);
     }
 
     groups.sort_by_key(|group| Reverse((group.keys, group.until_us)));
@@ -136,6 +147,7 @@ impl StuckGroup {
             rule: first.rule.clone(),
             method: RequestLine::parse(&first.request).method.to_owned(),
             path: common_pattern(paths),
+            host: Some(first.host.clone()),
             cause: first.cause,
             status: first.error_status(),
             earlier_unknown: first.earlier_unknown,
@@ -159,6 +171,7 @@ impl StuckGroup {
             method: Some(self.method.clone()),
             // An id that all paths share can be personal data, and a query gets into logs.
             path: Some(without_ids(&self.path)),
+            host: self.host.clone().or_else(|| list.host.clone()),
             state: if is_running { Some(KeyState::InProgress) } else { list.state },
             status: self.status,
             // A status implies its cause.
@@ -189,7 +202,7 @@ impl StuckGroup {
         if self.method.is_empty() {
             return format!("Rule {}", self.rule);
         }
-        format!("{} {}", self.method, self.path)
+        on_host(&format!("{} {}", self.method, self.path), self.host.as_deref().unwrap_or_default())
     }
 
     /// How the last attempts ended, such as `500` or `No response`.

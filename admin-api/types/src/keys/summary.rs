@@ -86,6 +86,9 @@ pub struct KeySummary {
     pub frees_itself_at_us: Option<u64>,
     /// Method and path of the request. Empty if the rule does not store them.
     pub request: String,
+    /// The request's host, in lower case and without a port. Empty if it was not stored.
+    #[serde(default)]
+    pub host: String,
     /// The latest request's id in logs and traces. Empty if it has none.
     pub request_id: String,
     /// Whether it went through. An order's headline speaks for all of its tries.
@@ -123,6 +126,10 @@ pub struct KeySummary {
     /// Who has proposed a change that waits for a second operator. Lists have it for stuck keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposed_by: Option<String>,
+    /// The `id` of that proposal, or empty if none waits. Send it as `proposal` with a change. Missing if the rule
+    /// needs no second person, or this response has not read the key's proposal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal_id: Option<String>,
     /// Whether the request may have run twice.
     pub suspected_duplicate: bool,
     /// The number of the latest attempt, from 1.

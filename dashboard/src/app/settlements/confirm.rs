@@ -9,6 +9,7 @@ use super::{Draft, table};
 use crate::app::widgets::fields::ReasonField;
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::Notice;
+use crate::app::widgets::requests::request_list;
 use crate::logic::settlements::{Step, advice, further_notes};
 use crate::logic::words;
 use crate::logic::words::Tone;
@@ -84,6 +85,7 @@ fn changes_of(preview: &SettlementPreview) -> AnyView {
         {missing}
         {table::counts(preview)}
         {table::table(preview)}
+        {request_list(&preview.requests)}
         <ul class="notes faint">{notes}</ul>
     }
     .into_any()

@@ -1,9 +1,9 @@
 //! The dialog that deletes keys whose stored result is an error, so that their next retry runs
 //! instead of getting that error again. It shows a preview first, and then makes the change.
 
-use latchkey_api::keys::stored_errors::{
-    ReplayedError, Rerun, RerunPreview, RerunResult, StoredErrors, WARNING,
-};
+use latchkey_api::keys::requests::RequestCount;
+use latchkey_api::keys::rerun::{Rerun, RerunPreview, RerunResult, StoredErrors, WARNING};
+use latchkey_api::keys::stored_errors::ReplayedError;
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -13,6 +13,7 @@ use crate::app::widgets::dialog::Dialog;
 use crate::app::widgets::fields::ReasonField;
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::{ChangeFailureAlert, FailureAlert};
+use crate::app::widgets::requests::request_list;
 use crate::app::widgets::times::date_and_time;
 use crate::logic::failure::Failure;
 use crate::logic::filters::given;
@@ -39,6 +40,7 @@ struct Form {
     until: RwSignal<String>,
     method: RwSignal<String>,
     path: RwSignal<String>,
+    host: RwSignal<String>,
     client: RwSignal<String>,
     location: RwSignal<String>,
     reason: RwSignal<String>,
@@ -47,6 +49,8 @@ struct Form {
     /// Where the next preview begins, if the last one did not reach the end.
     next: StoredValue<Option<String>>,
     sentences: RwSignal<Vec<String>>,
+    /// The hosts and paths of the keys in `change`.
+    requests: StoredValue<Vec<RequestCount>>,
     failure: RwSignal<Option<Failure>>,
 }
 
@@ -123,6 +127,7 @@ fn RerunForm(rerunning: Rerunning, poll: Poll) -> impl IntoView {
     };
 
     let has_keys = move || form.change.with(Option::is_some);
+    let requests = move || has_keys().then(|| form.requests.with_value(|all| request_list(all)));
     let reason = move || {
         has_keys().then(|| view! { <ReasonField reason=form.reason list_id="rerun-reasons" /> })
     };
@@ -143,10 +148,12 @@ fn RerunForm(rerunning: Rerunning, poll: Poll) -> impl IntoView {
                 <SelectionField form label="Until" kind="datetime-local" value=form.until />
                 <SelectionField form label="Method" kind="text" value=form.method />
                 <SelectionField form label="Path, with {id} for ids" kind="text" value=form.path />
+                <SelectionField form label="Host" kind="text" value=form.host />
                 <SelectionField form label="Client" kind="text" value=form.client />
                 {location}
             </div>
             <div role="status">{live(sentences)}</div>
+            {live(requests)}
             {live(reason)}
             {live(failure)}
             <div class="buttons">
@@ -205,12 +212,14 @@ impl Form {
             until: RwSignal::default(),
             method: RwSignal::default(),
             path: RwSignal::default(),
+            host: RwSignal::default(),
             client: RwSignal::default(),
             location: RwSignal::default(),
             reason: RwSignal::default(),
             change: RwSignal::new(None),
             next: StoredValue::default(),
             sentences: RwSignal::new(Vec::new()),
+            requests: StoredValue::default(),
             failure: RwSignal::new(None),
         }
     }
@@ -251,6 +260,7 @@ impl Form {
         StoredErrors {
             method: text(self.method),
             path: text(self.path),
+            host: text(self.host),
             client: text(self.client),
             location: text(self.location),
             from_us: minute_us(self.from),
@@ -265,6 +275,7 @@ impl Form {
         let preview: RerunPreview = fetch::post("/stored-errors/preview", &errors).await?;
         self.sentences.try_set(preview.sentences(date_and_time));
         self.next.try_set_value(preview.next);
+        self.requests.try_set_value(preview.requests);
         let change = Rerun { errors, keys: preview.keys, reason: String::new() };
         self.change.try_set(Some(change).filter(|change| !change.keys.is_empty()));
         Ok(())

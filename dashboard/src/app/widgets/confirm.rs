@@ -3,7 +3,7 @@
 
 use latchkey_api::access::EndAccess;
 use latchkey_api::duplicates::{CheckDuplicates, CheckedDuplicates};
-use latchkey_api::keys::operations::{EndProposal, Operated, OperationOutcome};
+use latchkey_api::keys::operations::{EndProposal, Operated, OperationOutcome, Selected};
 use latchkey_api::keys::orders::OrderTry;
 use latchkey_api::problem::{Code, Problem};
 use leptos::prelude::*;
@@ -46,7 +46,7 @@ pub(crate) enum RequestBody {
     /// Your reason, and the entries of "May have run twice" that you have checked.
     Duplicates { ids: Vec<String> },
     /// Your reason, an order, and its try (one attempt to pay it) whose payment has failed.
-    Reopen { identity: String, failed: OrderTry },
+    Reopen { order: Selected, failed: OrderTry },
 }
 
 /// A page's dialog, and its current question.
@@ -199,8 +199,8 @@ async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::A
             Ok(())
         }
         RequestBody::Proposal { id } => post(&path, &EndProposal { proposal: id, reason }).await,
-        RequestBody::Reopen { identity, failed } => {
-            check_reopening(fetch::post(&path, &failed.reopening(&identity, reason)).await?)
+        RequestBody::Reopen { order, failed } => {
+            check_reopening(fetch::post(&path, &failed.reopening(order, reason)).await?)
         }
     }
 }

@@ -15,6 +15,7 @@ pub(crate) mod icons;
 pub(crate) mod live;
 pub(crate) mod notices;
 pub(crate) mod page;
+pub(crate) mod requests;
 pub(crate) mod status;
 pub(crate) mod table;
 pub(crate) mod text;

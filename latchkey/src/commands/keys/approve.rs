@@ -79,7 +79,7 @@ pub(super) fn run(
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
 
-    let keys = vec![Selected { identity, seen }];
+    let keys = vec![Selected { seen, ..Selected::of(&detail.summary) }];
     let results = wanted.send(&client, keys, reason).map_err(unknown_if_unreachable)?.results;
     report(&results, change.server.json);
     ensure_done(action, &results)

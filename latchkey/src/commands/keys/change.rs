@@ -18,6 +18,7 @@ use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Release,
     Resolve, Selected, SuppliedResponse,
 };
+use latchkey_api::keys::requests::{listing, requests_of};
 use latchkey_api::keys::{Headline, KeyState, KeySummary};
 use latchkey_api::text::many;
 use latchkey_core::record::REST_US;
@@ -154,16 +155,17 @@ impl Wanted {
             };
         }
 
-        let Some(Selected { identity, seen }) = keys.pop() else {
+        let Some(Selected { identity, seen, proposal }) = keys.pop() else {
             return Err(Failure::NotDone("No matching keys.".to_owned()));
         };
         let path = format!("/keys/{identity}/{}", self.action.name());
         let operated = match (self.action, self.status) {
-            (KeyAction::Delete, _) => client.post(&path, &Forget { seen, reason, despite }),
-            (_, Some(status)) => {
-                client.post(&path, &Resolve { seen, reason, force, status, response, despite })
+            (KeyAction::Delete, _) => {
+                client.post(&path, &Forget { seen, proposal, reason, despite })
             }
-            (_, None) => client.post(&path, &Release { seen, reason, force, despite }),
+            (_, Some(status)) => client
+                .post(&path, &Resolve { seen, proposal, reason, force, status, response, despite }),
+            (_, None) => client.post(&path, &Release { seen, proposal, reason, force, despite }),
         };
         Ok(BulkOperated { results: vec![operated?] })
     }
@@ -184,9 +186,6 @@ pub(super) fn change_keys(
     let Selection { keys, now_us, .. } = select(&client, which, wanted.action)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
-    }
-    if let Some(previewed) = &wanted.previewed {
-        dry_run::ensure_previewed(&keys, previewed)?;
     }
     if wanted.if_retryable && !keys.iter().all(waits_without_effect) {
         let why = "The key's request has run, or may have. Nothing was changed. See `latchkey \
@@ -209,6 +208,9 @@ pub(super) fn change_keys(
     }
 
     print_aside(&describe(&client, &keys, now_us)?);
+    if let Some(previewed) = &wanted.previewed {
+        dry_run::ensure_previewed(&keys, previewed)?;
+    }
     wanted.refuse_early(&client, &keys, change)?;
     print_aside(&format!("{}{preview_end}\n", plan(&keys, wanted.action, wanted.force)));
     let reason = terminal::reason(change)?;
@@ -290,7 +292,7 @@ pub(super) fn select(
     Ok(selection)
 }
 
-/// Everything about one key, or a table of several with their groups.
+/// Everything about one key, or a table of several with their groups, hosts and paths.
 pub(super) fn describe(
     client: &Client,
     keys: &[KeySummary],
@@ -302,7 +304,8 @@ pub(super) fn describe(
     }
 
     let is_wide = false;
-    Ok(table(keys, now_us, is_wide).lines() + &groups::of_selection(keys, now_us))
+    let table = table(keys, now_us, is_wide).lines();
+    Ok(table + &groups::of_selection(keys, now_us) + &listing(&requests_of(keys)))
 }
 
 /// Fails for a viewer, who should not read a preview and confirm it first.

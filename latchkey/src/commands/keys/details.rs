@@ -154,6 +154,7 @@ fn facts(detail: &KeyDetail) -> String {
         ("request id", key.request_id.clone()),
         (&upstream_key_name, key.upstream_key.clone()),
         ("key", key_name(key)),
+        ("host", key.host.clone()),
         ("rule", key.rule.clone()),
         ("gateway", key.gateway.clone()),
         ("last status", key.last_status.map(|status| status.to_string()).unwrap_or_default()),

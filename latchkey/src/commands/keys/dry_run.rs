@@ -1,14 +1,11 @@
 //! `latchkey keys release --dry-run`: shows what a release would ask you to confirm, and prints a
 //! command that releases these keys and no others.
 
-use std::collections::BTreeSet;
-
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::list::KeyQuery;
+use latchkey_api::keys::operations::Selected;
 use latchkey_api::keys::stuck_groups::stuck_groups;
-use latchkey_core::hex;
-use sha2::{Digest as _, Sha256};
 
 use super::change::{Wanted, describe, plan, select};
 use super::find::{Selection, Which};
@@ -16,10 +13,8 @@ use super::groups;
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
+use crate::commands::shared::previewed;
 use crate::output::{print, print_aside, print_json};
-
-/// Enough to notice a change, and short enough to copy.
-const DIGEST_BYTES: usize = 6;
 
 pub(super) fn dry_run(
     which: &Which,
@@ -44,9 +39,9 @@ pub(super) fn dry_run(
     let is_by_filters = which.keys.is_empty();
     if is_by_filters && !keys.is_empty() {
         print_commands(&which.filters.query(), &keys, change, wanted);
-    } else if keys.len() > 1 {
-        let digest = digest(keys.iter());
-        print_aside(&format!("To release them, replace --dry-run with --previewed {digest}\n"));
+    } else if !keys.is_empty() {
+        let command = previewed::command(&[("--previewed", digest(keys.iter()))]);
+        print_aside(&format!("To release them:\n  {command}\n"));
     }
     Ok(())
 }
@@ -81,23 +76,16 @@ fn print_commands(
 }
 
 /// Fails unless `keys` are those of the preview that has printed the digest `previewed`.
-///
-/// The same filters can select other keys later: a slow request gets stuck, a late answer changes
-/// a key's status, or a key becomes old enough.
 pub(super) fn ensure_previewed(keys: &[KeySummary], previewed: &str) -> Result<(), Failure> {
-    if digest(keys.iter()) == previewed {
+    // A second operator approves by repeating the first one's command, which saw no proposals.
+    let before_proposals = keys.iter().map(|key| Selected { proposal: None, ..Selected::of(key) });
+    let current = digest(keys.iter());
+    if previewed == current || previewed == previewed::digest_of_keys(before_proposals) {
         return Ok(());
     }
-
-    let why = "The keys that match have changed since the preview. Nothing was changed. Replace \
-               --previewed and its value with --dry-run, and check the keys again.";
-    Err(Failure::NotDone(why.to_owned()))
+    Err(previewed::outdated(&current))
 }
 
-/// A short digest of the keys and their versions, in any order.
 fn digest<'a>(keys: impl Iterator<Item = &'a KeySummary>) -> String {
-    let versions: BTreeSet<_> =
-        keys.map(|key| format!("{} {} {}\n", key.identity, key.fence, key.revision)).collect();
-    let digest = Sha256::digest(String::from_iter(versions));
-    hex::encode(&digest[..DIGEST_BYTES])
+    previewed::digest_of_keys(keys.map(Selected::of))
 }

@@ -70,6 +70,10 @@ pub struct EndpointFilters {
     /// Only requests with this whole path; {id} stands for any id, as in /users/{id}/messages
     #[arg(long, value_name = "PATH")]
     pub path: Option<String>,
+
+    /// Only requests to this host, without its port
+    #[arg(long, value_name = "HOST")]
+    pub host: Option<String>,
 }
 
 /// Not among the flags of [`Filters`], because `keys resolve` has a `--status` of its own.
@@ -105,6 +109,7 @@ impl Filters {
             namespace: filters.namespace,
             method: filters.endpoint.method,
             path: filters.endpoint.path,
+            host: filters.endpoint.host,
             from_us: filters.since,
             until_us: filters.until,
             earlier_unknown: filters.earlier_unknown,

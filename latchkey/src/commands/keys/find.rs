@@ -191,6 +191,13 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Fail
         }
     }
 
+    // A single key is shown with its proposal, which a search does not read.
+    if let [key] = selection.keys.as_mut_slice()
+        && !is_identity(&names[0])
+    {
+        key.proposal_id = detail(client, &key.identity, None)?.body.summary.proposal_id;
+    }
+
     terminal::check_no_key_is_left(names)?;
     Ok(selection)
 }
@@ -203,6 +210,9 @@ fn stuck_keys(client: &Client, filters: &Filters) -> Result<Selection, Failure> 
     }
 
     let page = all(client, KeyQuery { stuck: Some(true), ..filters.query() })?.body;
+    if let Some(sentence) = page.left_out_by_path.sentence() {
+        print_aside(&format!("{sentence}\n"));
+    }
     let more = page.more || page.total > page.keys.len();
     if more {
         print_aside("These are not all keys that match. Repeat the command for the others.\n");

@@ -3,6 +3,7 @@
 
 use clap::Args;
 use latchkey_api::keys::operations::{BULK_MAX, BulkOperated, OperationOutcome, Selected};
+use latchkey_api::keys::requests::{listing, requests_of};
 use latchkey_api::keys::retention::{BulkKeep, KEEP_DAYS_DEFAULT, KEEP_DAYS_MAX};
 
 use super::change::{report, unknown_if_unreachable};
@@ -42,6 +43,7 @@ pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Resu
 
     let is_wide = false;
     print_aside(&table(&keys, now_us, is_wide).lines());
+    print_aside(&listing(&requests_of(&keys)));
     let unit = if *days == 1 { "day" } else { "days" };
     print_aside(&format!("\nThese keys will stay for at least {days} {unit} from now.\n\n"));
     let reason = terminal::reason(change)?;

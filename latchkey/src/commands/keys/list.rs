@@ -106,6 +106,10 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
         print_aside(&more(&page, number, limit));
     }
 
+    if let Some(sentence) = page.left_out_by_path.sentence() {
+        print_aside(&format!("{sentence}\n"));
+    }
+
     if arguments.stuck && page.total > 1 && !arguments.watched.server.json {
         print_aside(&groups::of_list(&page, &query, &arguments.watched.server));
     }

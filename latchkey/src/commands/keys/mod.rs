@@ -20,6 +20,7 @@ pub(crate) mod lookup_test;
 mod next_step;
 mod release;
 mod reopen;
+mod rerun;
 mod resolve;
 mod show;
 mod stored_errors;
@@ -98,7 +99,7 @@ pub enum KeysCommand {
     /// Deletes the keys that have stored this status under this rule, after a preview. Keys that may have had
     /// an effect stay. Fix the cause first.
     #[command(after_long_help = SERVER_HELP)]
-    Rerun(Box<stored_errors::RerunArguments>),
+    Rerun(Box<rerun::RerunArguments>),
 
     /// Approve and apply the change that another operator has proposed for a key
     ///
@@ -127,7 +128,7 @@ pub(crate) fn run(command: &KeysCommand) -> Result<(), Failure> {
         KeysCommand::Delete(arguments) => delete::run(arguments),
         KeysCommand::Reopen(arguments) => reopen::run(arguments),
         KeysCommand::Errors(watched) => watch(watched, || stored_errors::list(watched)),
-        KeysCommand::Rerun(arguments) => stored_errors::rerun(arguments),
+        KeysCommand::Rerun(arguments) => rerun::run(arguments),
         KeysCommand::Approve(arguments) => approve::run(arguments),
         KeysCommand::Decline(arguments) => end_proposal::decline(arguments),
         KeysCommand::Withdraw(arguments) => end_proposal::withdraw(arguments),

@@ -6,7 +6,7 @@ use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::list::{FindKeys, FoundKeys};
-use latchkey_api::keys::operations::Operated;
+use latchkey_api::keys::operations::{Operated, Selected};
 use latchkey_api::keys::orders::OrderTry;
 use latchkey_api::keys::{IDENTITY_DIGITS_MIN, KeyDetail, orders};
 
@@ -153,7 +153,7 @@ pub(super) fn confirm_and_send(
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
 
-    let request = named.reopening(&detail.summary.identity, reason);
+    let request = named.reopening(Selected::of(&detail.summary), reason);
     let results =
         [client.post::<Operated>("/orders/reopen", &request).map_err(unknown_if_unreachable)?];
     report(&results, change.server.json);

@@ -7,6 +7,7 @@ use clap::Args;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::operations::SuppliedResponse;
+use latchkey_api::text::many;
 
 use super::change::{Overrides, Wanted, change_keys};
 use super::find::Which;
@@ -62,7 +63,10 @@ pub(super) fn run(arguments: &ResolveArguments) -> Result<(), Failure> {
             let has_type =
                 response.headers.iter().any(|line| line.name.eq_ignore_ascii_case("content-type"));
             let warning = if has_type || bytes == 0 { "" } else { NO_CONTENT_TYPE };
-            format!("\nResult: status {status} with your body of {bytes} bytes.\n{warning}")
+            format!(
+                "\nResult: status {status} with your body of {}.\n{warning}",
+                many(bytes as u64, "byte")
+            )
         }
         None => format!("\nResult: status {status} without a response. Retries get 409.\n"),
     };

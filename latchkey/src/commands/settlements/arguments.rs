@@ -133,6 +133,10 @@ pub struct SettleArguments {
     #[arg(long, conflicts_with_all = ["list", "stop", "resume", "delete"])]
     pub dry_run: bool,
 
+    /// Change nothing unless the keys are those for which --dry-run has printed this digest
+    #[arg(long, value_name = "DIGEST", conflicts_with_all = ["dry_run", "list", "stop", "resume", "delete"])]
+    pub previewed: Option<String>,
+
     /// Write the input lines and their results to this CSV file. With --dry-run, the preview's table
     #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "stop", "delete"])]
     pub output: Option<PathBuf>,

@@ -21,6 +21,7 @@ use latchkey_api::settlements::{
 
 use super::shared::failure::{EXIT_UNREACHABLE, Failure};
 use super::shared::http::Client;
+use super::shared::previewed;
 use super::shared::response::read_body_file;
 use super::shared::table::Table;
 use super::shared::terminal;
@@ -101,8 +102,12 @@ fn start(
     if preview.changes == 0 {
         return Err(Failure::NotDone(why_nothing_changes(&preview, &asked.choices).to_owned()));
     }
+    let digest = previewed::digest(&preview.seen);
+    if arguments.previewed.as_ref().is_some_and(|previewed| *previewed != digest) {
+        return Err(previewed::outdated(&digest));
+    }
     // Without --label, --key or --upstream-key, the server has guessed how lines name their keys.
-    if change.yes && asked.choices.template.is_empty() {
+    if change.yes && arguments.previewed.is_none() && asked.choices.template.is_empty() {
         let flag = flag(&preview.choices);
         return Err(Failure::Usage(format!(
             "--yes does not confirm a guess. Pass {flag}. Nothing was changed."
@@ -131,7 +136,7 @@ fn start(
     Ok(Some(started))
 }
 
-/// Prints the preview, and writes its table to `--output`.
+/// Prints the preview with the command that confirms it, and writes its table to `--output`.
 fn report_dry_run(
     mut preview: SettlementPreview,
     arguments: &SettleArguments,
@@ -147,6 +152,10 @@ fn report_dry_run(
         print_json(&serde_json::to_string(&preview).unwrap_or_default());
     } else {
         print(&shown(&preview));
+    }
+    if preview.changes > 0 {
+        let command = previewed::command(&[("--previewed", previewed::digest(&preview.seen))]);
+        print_aside(&format!("Nothing was changed.\nTo settle them:\n  {command}\n"));
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use latchkey_api::keys::requests::listing;
 use latchkey_api::settlements::{
     ALL_LINES, EXPORTED_NOW, MatchBy, MissingChoice, RowAction, SettleChoices, SettlementPreview,
 };
@@ -41,7 +42,7 @@ pub(super) fn shown(preview: &SettlementPreview) -> String {
     for lines in [&preview.summary, &preview.notes, &sample, &advice] {
         shown += &paragraph(lines);
     }
-    shown
+    shown + &listing(&preview.requests)
 }
 
 /// A warning if you say that the file is from now, but it was saved a while ago.

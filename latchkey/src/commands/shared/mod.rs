@@ -9,6 +9,7 @@ mod find_up;
 pub(crate) mod former_store;
 pub(crate) mod http;
 pub(crate) mod open_store;
+pub(crate) mod previewed;
 pub(crate) mod replace;
 pub(crate) mod response;
 pub(crate) mod since;

@@ -4,6 +4,7 @@ mod access_log;
 pub(crate) mod decisions;
 mod doubts;
 mod incidents;
+mod previews;
 mod results;
 mod server_log;
 mod settlements;

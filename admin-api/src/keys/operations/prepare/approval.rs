@@ -74,6 +74,10 @@ impl PendingDecision<'_> {
     /// Otherwise returns the proposal to store.
     async fn compare_with_waiting(&mut self, own: Proposal, lookup: Lookup) -> ApiResult<Step> {
         let Lookup { stored_id, waiting } = lookup;
+        if proposal::has_changed(self.change.seen_proposal.as_deref(), waiting.as_ref(), &own) {
+            return Ok(Step::ProposalChanged(waiting.map(Box::new)));
+        }
+
         let (proposal, detail) = match waiting {
             None => (own, outcome::PROPOSED),
             Some(first) if !proposal::is_same_change(&first, &own) => (own, outcome::REPLACED),
@@ -86,7 +90,9 @@ impl PendingDecision<'_> {
                     self.change.proposed_by = Some(first.actor);
                     return Ok(Step::Apply(self.guarded_event()));
                 }
-                (own, outcome::PROPOSED)
+
+                let waiting = proposal::read(self.admin, self.change.identity, self.record).await?;
+                return Ok(Step::ProposalChanged(waiting.map(Box::new)));
             }
         };
         Ok(Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail })))

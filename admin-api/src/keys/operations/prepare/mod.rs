@@ -55,7 +55,7 @@ pub(crate) async fn prepare_with(
     others: Option<OtherKeys>,
     deadline: Instant,
 ) -> ApiResult<Change> {
-    let mut change = Change::new(by.actor, key, what);
+    let mut change = Change::new(by.actor, &key, what);
 
     let read = timeout_at(deadline, admin.driver.get(key.identity)).await;
     let record = match read.unwrap_or_else(|_| Err(late())) {

@@ -59,6 +59,9 @@ pub(super) async fn prepare_reopening(
         upstream_key: Some(upstream_key.to_owned()),
     };
     let Lookup { stored_id, waiting } = proposal::find(admin, change.identity, record).await?;
+    if proposal::has_changed(change.seen_proposal.as_deref(), waiting.as_ref(), &own) {
+        return Ok(Change { step: Step::ProposalChanged(waiting.map(Box::new)), ..change });
+    }
     change.needs_pointer = proposal_pointers::needs_pointer(View::now(admin), record);
 
     let (proposal, detail) = match waiting {
@@ -79,7 +82,9 @@ pub(super) async fn prepare_reopening(
                 change.proposed_by = Some(first.actor);
                 return Ok(Change { step: Step::Apply(event), ..change });
             }
-            (own, outcome::PROPOSED)
+
+            let waiting = proposal::read(admin, change.identity, record).await?;
+            return Ok(Change { step: Step::ProposalChanged(waiting.map(Box::new)), ..change });
         }
     };
     let draft = Draft { proposal, replaces: stored_id, detail };

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use latchkey_api::keys::operations::{BULK_MAX, Operated, OperationOutcome};
-use latchkey_api::keys::stored_errors::{RerunResult, SkipReason};
+use latchkey_api::keys::rerun::{RerunResult, SkipReason};
 use latchkey_core::doubt::OtherKeys;
 use latchkey_core::record::REST_US;
 use latchkey_state::endpoint::STORE_TIMEOUT;
@@ -72,8 +72,12 @@ async fn delete_chunk(
     let mut skipped = Vec::new();
     for (target, verdict) in targets.iter().zip(verdicts) {
         match verdict {
-            RerunVerdict::Qualifies(key) if key.target.seen == target.seen => keys.push(key),
-            RerunVerdict::Qualifies(_) | RerunVerdict::NotSelected => {
+            RerunVerdict::Qualifies(key) if key.target.seen == target.seen => {
+                keys.push(QualifiedKey { target: target.clone(), ..key });
+            }
+            RerunVerdict::Qualifies(_)
+            | RerunVerdict::NotSelected
+            | RerunVerdict::WordForId { .. } => {
                 skipped.push(SkipReason::Changed);
             }
             RerunVerdict::Skipped(reason) => skipped.push(reason),

@@ -7,11 +7,8 @@
 //! the same order. `core` has these rules, and this file reads what they need.
 
 use futures_util::StreamExt as _;
-use latchkey_api::keys::endpoint::RequestLine;
-use latchkey_api::keys::operations::SeenKey;
-use latchkey_api::keys::stored_errors::{
-    LOCATION_BYTES_MAX, SkipReason, SkippedKeys, StoredErrors,
-};
+use latchkey_api::keys::endpoint::{PathMatch, RequestLine};
+use latchkey_api::keys::rerun::{LOCATION_BYTES_MAX, SkipReason, SkippedKeys, StoredErrors};
 use latchkey_core::doubt::{self, Doubt};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::Standing;
@@ -40,12 +37,17 @@ pub(super) struct Criteria {
     client: Option<String>,
     method: Option<String>,
     path: Option<String>,
+    host: Option<String>,
 }
 
 /// What may happen to one key.
 pub(super) enum RerunVerdict {
     /// The key is gone, is of another namespace, or has no such error.
     NotSelected,
+    /// The key would be selected if `{id}` stood for a word in this path.
+    WordForId {
+        path: String,
+    },
     Skipped(SkipReason),
     Qualifies(QualifiedKey),
 }
@@ -57,6 +59,8 @@ pub(super) struct QualifiedKey {
     pub(super) stored_at: StoreTime,
     pub(super) namespace: String,
     pub(super) label: String,
+    pub(super) host: String,
+    pub(super) request: String,
 }
 
 impl Criteria {
@@ -77,14 +81,19 @@ impl Criteria {
             client: errors.client.clone(),
             method: errors.method.clone(),
             path: errors.path.clone(),
+            host: errors.host.clone(),
         })
     }
 
-    fn selects(&self, record: &Record) -> bool {
-        let request = RequestLine::parse(&record.subject.request);
+    fn selects_apart_from_path(&self, record: &Record) -> bool {
+        let subject = &record.subject;
         self.selection.has(record)
-            && self.client.as_ref().is_none_or(|client| record.subject.client == *client)
-            && request.matches(self.method.as_deref(), self.path.as_deref())
+            && self.client.as_ref().is_none_or(|client| subject.client == *client)
+            && self
+                .host
+                .as_ref()
+                .is_none_or(|host| host.eq_ignore_ascii_case(&subject.request_host))
+            && RequestLine::parse(&subject.request).has_method(self.method.as_deref())
     }
 
     /// The verdicts for these keys, in their order.
@@ -134,8 +143,16 @@ impl Criteria {
         record: &Record,
     ) -> ApiResult<RerunVerdict> {
         let subject = &record.subject;
-        if !actor.sees().has(&subject.namespace) || !self.selects(record) {
+        if !actor.sees().has(&subject.namespace) || !self.selects_apart_from_path(record) {
             return Ok(RerunVerdict::NotSelected);
+        }
+        let request = RequestLine::parse(&subject.request);
+        match request.compare_path(self.path.as_deref()) {
+            PathMatch::Yes => {}
+            PathMatch::WordForId => {
+                return Ok(RerunVerdict::WordForId { path: request.path.to_owned() });
+            }
+            PathMatch::No => return Ok(RerunVerdict::NotSelected),
         }
         if !actor.changes().has(&subject.namespace) {
             return Ok(RerunVerdict::Skipped(SkipReason::Forbidden));
@@ -154,13 +171,14 @@ impl Criteria {
             return Ok(RerunVerdict::Skipped(skip_reason(obstacle)));
         }
 
-        let seen = SeenKey { fence: record.fence.0, revision: record.revision };
         Ok(RerunVerdict::Qualifies(QualifiedKey {
-            target: Target { identity, seen },
+            target: Target::of(identity, record),
             location,
             stored_at: record.changed_at,
             namespace: subject.namespace.clone(),
             label: subject.label.clone(),
+            host: subject.request_host.clone(),
+            request: subject.request.clone(),
         }))
     }
 }
@@ -241,6 +259,7 @@ pub(super) fn description(errors: &StoredErrors) -> String {
     parts.extend(errors.client.iter().map(|client| format!("client {client}")));
     parts.extend(errors.method.iter().map(|method| format!("method {method}")));
     parts.extend(errors.path.iter().map(|path| format!("path {path}")));
+    parts.extend(errors.host.iter().map(|host| format!("host {host}")));
     parts.extend(errors.location.iter().map(|location| format!("Location {location}")));
     parts.extend(errors.from_us.map(|at_us| format!("from {}", time_text::rfc3339(at_us))));
     parts.extend(errors.until_us.map(|at_us| format!("until {}", time_text::rfc3339(at_us))));

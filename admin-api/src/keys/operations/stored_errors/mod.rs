@@ -16,9 +16,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use latchkey_api::keys::operations::{BULK_MAX, Selected};
-use latchkey_api::keys::stored_errors::{
-    RERUN_MAX, ReplayedError, ReplayedErrorList, Rerun, RerunPreview, RerunResult, StoredErrors,
-};
+use latchkey_api::keys::requests::count_requests;
+use latchkey_api::keys::rerun::{RERUN_MAX, Rerun, RerunPreview, RerunResult, StoredErrors};
+use latchkey_api::keys::stored_errors::{ReplayedError, ReplayedErrorList};
 use latchkey_api::problem::Code;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::time::HOUR_US;
@@ -34,7 +34,7 @@ use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::names::identity;
 use crate::{Admin, audit};
-use judge::{Criteria, RerunVerdict, count_skipped};
+use judge::{Criteria, QualifiedKey, RerunVerdict, count_skipped};
 
 /// The overview shows this many errors, if their last replay is this recent.
 const RECENT_MAX: usize = 10;
@@ -129,38 +129,43 @@ pub(crate) async fn preview(
     let deadline = Instant::now() + READ_TIME;
 
     let mut preview = RerunPreview::default();
+    let mut qualified = Vec::new();
     let mut unread = indexed.identities.as_slice();
     let mut last_read = None;
     while !unread.is_empty() && preview.keys.len() < RERUN_MAX && Instant::now() < deadline {
         let room = RERUN_MAX - preview.keys.len();
         let (chunk, rest) = unread.split_at(unread.len().min(BULK_MAX).min(room));
         for verdict in criteria.judge(&admin, &actor, chunk).await? {
-            add_to_preview(&mut preview, verdict);
+            match verdict {
+                RerunVerdict::NotSelected => {}
+                RerunVerdict::WordForId { path } => preview.left_out_by_path.add(&path),
+                RerunVerdict::Skipped(reason) => count_skipped(&mut preview.skipped, reason),
+                RerunVerdict::Qualifies(key) => {
+                    add_to_preview(&mut preview, &key);
+                    qualified.push(key);
+                }
+            }
         }
         last_read = chunk.last();
         unread = rest;
     }
 
+    preview.requests = count_requests(qualified.iter().map(|key| (&*key.host, &*key.request)));
     if indexed.more || !unread.is_empty() {
         preview.next = last_read.map(Identity::to_hex);
     }
     Ok(Json(preview))
 }
 
-fn add_to_preview(preview: &mut RerunPreview, verdict: RerunVerdict) {
-    match verdict {
-        RerunVerdict::NotSelected => {}
-        RerunVerdict::Skipped(reason) => count_skipped(&mut preview.skipped, reason),
-        RerunVerdict::Qualifies(key) => {
-            let at_us = key.stored_at.0;
-            preview.first_at_us = Some(preview.first_at_us.unwrap_or(at_us).min(at_us));
-            preview.last_at_us = preview.last_at_us.max(Some(at_us));
-            let Target { identity, seen } = key.target;
-            preview.keys.push(Selected { identity: identity.to_hex(), seen });
-            if !key.label.is_empty() && preview.labels.len() < LABELS_MAX {
-                preview.labels.push(key.label);
-            }
-        }
+fn add_to_preview(preview: &mut RerunPreview, key: &QualifiedKey) {
+    let at_us = key.stored_at.0;
+    preview.first_at_us = Some(preview.first_at_us.unwrap_or(at_us).min(at_us));
+    preview.last_at_us = preview.last_at_us.max(Some(at_us));
+
+    let Target { identity, seen, .. } = key.target;
+    preview.keys.push(Selected { identity: identity.to_hex(), seen, proposal: None });
+    if !key.label.is_empty() && preview.labels.len() < LABELS_MAX {
+        preview.labels.push(key.label.clone());
     }
 }
 
@@ -185,10 +190,7 @@ pub(crate) async fn rerun(
         return Err(ApiError::unprocessable(why));
     }
 
-    let mut targets = Vec::with_capacity(keys.len());
-    for key in keys {
-        targets.push(Target { identity: identity(&key.identity)?, seen: key.seen });
-    }
+    let mut targets = keys.into_iter().map(Target::selected).collect::<ApiResult<Vec<_>>>()?;
     targets.sort_by_key(|target| target.identity);
     targets.dedup_by_key(|target| target.identity);
 

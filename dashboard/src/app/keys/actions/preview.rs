@@ -3,6 +3,7 @@
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::keys::requests::{on_host, requests_of};
 use latchkey_api::keys::stuck_groups::{StuckGroup, stuck_groups};
 use latchkey_api::keys::{KeyState, KeySummary};
 use leptos::prelude::*;
@@ -12,6 +13,7 @@ use crate::app::keys::groups::{GroupNotes, title};
 use crate::app::widgets::badges::{KeyBadge, StateBadge};
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::Notice;
+use crate::app::widgets::requests::request_list;
 use crate::logic::actions::{Task, label, stand_apart};
 use crate::logic::keys::groups::origin;
 use crate::logic::words::Tone;
@@ -51,6 +53,7 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
     }
 
     view! {
+        {is_selection.then(|| request_list(&requests_of(keys)))}
         {intro}
         <div class="preview" role="region" tabindex="0" aria-label="What will happen">
             {timed_out_warning(keys)}
@@ -183,7 +186,8 @@ fn row(key: &KeySummary) -> AnyView {
         <li data-identity=key.identity.clone()>
             <strong>{key.name().to_owned()}</strong>" "
             <span class="faint">
-                {key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}
+                {on_host(&key.request, &key.host)}
+                " \u{b7} "{words::client(&key.client).to_owned()}
             </span>
         </li>
     }

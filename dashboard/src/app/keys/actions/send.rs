@@ -237,20 +237,23 @@ impl Change {
     ) -> fetch::ApiResult<Operated> {
         let path = format!("/keys/{}/{}", key.identity, action.name());
         let seen = key.seen;
+        let proposal = key.proposal.clone();
         let reason = self.reason.clone();
         let force = self.force;
 
         match action {
             KeyAction::Release => {
-                fetch::post(&path, &Release { seen, reason, force, despite }).await
+                fetch::post(&path, &Release { seen, proposal, reason, force, despite }).await
             }
             KeyAction::Resolve => {
                 let status = self.status;
                 let response = self.response.clone();
-                fetch::post(&path, &Resolve { seen, reason, force, status, response, despite })
-                    .await
+                let body = Resolve { seen, proposal, reason, force, status, response, despite };
+                fetch::post(&path, &body).await
             }
-            KeyAction::Delete => fetch::post(&path, &Forget { seen, reason, despite }).await,
+            KeyAction::Delete => {
+                fetch::post(&path, &Forget { seen, proposal, reason, despite }).await
+            }
         }
     }
 }

@@ -9,7 +9,7 @@ use web_sys::HtmlInputElement;
 
 use super::Page;
 use crate::app::browser::dom;
-use crate::app::widgets::fields::{Choice, SelectField};
+use crate::app::widgets::fields::{Choice, SelectField, whole_number};
 use crate::app::widgets::live::live;
 use crate::app::widgets::times::date_and_time;
 use crate::logic::filters::{ActiveFilter, active, given, listed, narrows};
@@ -118,10 +118,16 @@ fn AttemptFilters(page: Page) -> impl IntoView {
         />
         <InputFilter
             page
+            label="Host"
+            get=|query| query.host.clone()
+            set=|query, text| query.host = given(text)
+        />
+        <InputFilter
+            page
             label="Status"
             kind=Input::Status
             get=|query| query.status.map(|status| status.to_string())
-            set=|query, text| query.status = text.parse().ok()
+            set=|query, text| query.status = whole_number(&text)
         />
         <InputFilter
             page

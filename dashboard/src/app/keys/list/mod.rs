@@ -22,6 +22,7 @@ use crate::app::browser::poll::{Poll, on_change, poll};
 use crate::app::browser::{dom, fetch};
 use crate::app::keys::actions::ResultCard;
 use crate::app::widgets::copy::ShellCommands;
+use crate::app::widgets::live::live;
 use crate::app::widgets::status::PageHeader;
 use crate::app::{App, StuckKeys};
 use crate::logic::actions::{barred_from, hindrance};
@@ -66,6 +67,8 @@ struct Listed {
     on_page: usize,
     /// Whether there are more open keys than the server looks at.
     more: bool,
+    /// Which keys the filter for the path has left out, in a sentence.
+    left_out: Option<String>,
 }
 
 /// The page "Open keys".
@@ -95,6 +98,11 @@ pub(crate) fn KeyListPage(app: App) -> impl IntoView {
     let cli = move || query.with(|query| commands::cli_list(&dom::root(), query));
     let curl = move || query.with(|query| commands::curl_list(&dom::root(), query));
 
+    let left_out = Memo::new(move |_| page.listed.with(|listed| listed.as_ref()?.left_out.clone()));
+    let left_out = move || {
+        left_out.get().map(|text| view! { <p id="left-out" class="group-warning">{text}</p> })
+    };
+
     view! {
         <PageHeader app poll title="Open keys" />
         <ResultCard app />
@@ -102,6 +110,7 @@ pub(crate) fn KeyListPage(app: App) -> impl IntoView {
         <ExpiringKeys page />
         <StuckGroups page />
         <KeyFilters page />
+        {live(left_out)}
         <SelectionBar page />
         <KeyList page poll />
         <EarlierChanges changes />
@@ -137,7 +146,7 @@ impl Page {
             self.stuck_groups.set(stuck_groups);
         }
 
-        let KeyPage { keys, total, groups, more, .. } = page;
+        let KeyPage { keys, total, groups, more, left_out_by_path, .. } = page;
         let on_page = self.rows.show(keys);
 
         let is_new_query = self
@@ -148,7 +157,8 @@ impl Page {
         }
         self.show_groups(groups, is_new_query);
 
-        let listed = Some(Listed { query, total, on_page, more });
+        let listed =
+            Some(Listed { query, total, on_page, more, left_out: left_out_by_path.sentence() });
         if self.listed.with_untracked(|before| *before != listed) {
             self.listed.set(listed);
         }

@@ -4,6 +4,7 @@
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_api::keys::lookup::{HOW_TO_SEARCH, TRY_A_SUCCESS};
+use latchkey_api::keys::operations::Selected;
 use latchkey_api::keys::{Headline, KeyDetail, KeySummary, MISSING_CONDITION};
 use leptos::prelude::*;
 
@@ -235,7 +236,7 @@ fn reopen_button(page: Page, detail: &KeyDetail) -> Option<AnyView> {
         consequence: "The payment then counts as declined, and a request with a new key can pay \
                       the order.",
         path: "/orders/reopen".to_owned(),
-        body: RequestBody::Reopen { identity: detail.summary.identity.clone(), failed },
+        body: RequestBody::Reopen { order: Selected::of(&detail.summary), failed },
     };
 
     let button = view! {

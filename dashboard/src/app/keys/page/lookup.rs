@@ -17,6 +17,7 @@ pub(super) fn lookup(page: Page, detail: &KeyDetail) -> AnyView {
 
     let request =
         (!key.request.is_empty()).then(|| fact("Request", text(&in_reading_order(&key.request))));
+    let host = (!key.host.is_empty()).then(|| fact("Host", text(&in_reading_order(&key.host))));
     let label =
         (!key.label.is_empty()).then(|| fact("Label", copyable(page, "the label", &key.label)));
     let request_id = (!key.request_id.is_empty())
@@ -36,6 +37,7 @@ pub(super) fn lookup(page: Page, detail: &KeyDetail) -> AnyView {
     view! {
         <dl class="facts" id="lookup">
             {request}
+            {host}
             {label}
             {fact("Client", text(words::client(&key.client)))}
             {fact("Last attempt", text(&date_and_time(key.attempt_at_us)))}

@@ -1,7 +1,7 @@
 //! The notice on a key's page about a proposal: one operator's change that waits for a second
 //! operator's approval.
 
-use latchkey_api::keys::operations::Proposal;
+use latchkey_api::keys::operations::{Proposal, Selected};
 use latchkey_api::keys::orders::OrderTry;
 use latchkey_api::keys::{KeyDetail, orders};
 use leptos::prelude::*;
@@ -77,13 +77,12 @@ fn approve_button(
 /// The confirmation that makes the `failed` try count as declined, so that its order can be paid
 /// again.
 fn reopening(detail: &KeyDetail, failed: &OrderTry) -> Question {
-    let identity = detail.summary.identity.clone();
     Question {
         action: "Approve",
         title: format!("Approve that order {} is reopened", detail.summary.name()),
         consequence: "The try counts as declined, so the order can be paid again. First make sure \
                       that its payment has failed.",
         path: "/orders/reopen".to_owned(),
-        body: RequestBody::Reopen { identity, failed: failed.clone() },
+        body: RequestBody::Reopen { order: Selected::of(&detail.summary), failed: failed.clone() },
     }
 }
