@@ -2,6 +2,7 @@
 
 mod acts;
 mod browser;
+mod budgets;
 mod charts;
 mod decisions;
 mod dialogs;
@@ -17,10 +18,15 @@ mod night;
 mod outages;
 mod overview;
 mod pictures;
+mod proxy;
 mod questions;
+mod report_links;
 mod results;
 mod rights;
+mod sessions;
 mod settlements;
+#[path = "../administration/released/clock.rs"]
+mod shifted_clock;
 mod sign_in;
 mod silence;
 mod stand;

@@ -83,6 +83,13 @@ async fn confirm(seat: &Seat, button: &str) -> anyhow::Result<()> {
     seat.click_named("form[aria-busy=false] button:enabled", button).await
 }
 
+/// Waits until all of the first match of `selector` is in the window.
+pub(super) async fn is_in_window(seat: &Seat, selector: &str) -> anyhow::Result<()> {
+    let bounds = format!("document.querySelector({})?.getBoundingClientRect()", json!(selector));
+    let is_inside = format!("(it => it?.top >= 0 && it.bottom <= innerHeight)({bounds})");
+    seat.until(&format!("`{selector}` is in the window"), &is_inside).await.map(drop)
+}
+
 /// Presses Tab until `selector` has the focus.
 pub(super) async fn tab_to(seat: &Seat, selector: &str) -> anyhow::Result<()> {
     seat.sees(selector).await?;
@@ -186,6 +193,37 @@ async fn an_unreadable_cell_leads_to_the_choice_of_an_encoding() {
         show_table(&anna, "Settle 1 key").await?;
         confirm(&anna, "Settle 1 key").await?;
         anna.sees_named(".settled", "1 resolved.").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_tells_a_proposal_from_its_approval_and_the_result_comes_into_view() {
+    let rule = |setup: &mut Setup| {
+        setup.rule("payments")["second_person"] = true.into();
+        Ok(())
+    };
+    prove_with(Options::on(StoreKind::Redis), rule, async |act, visit| {
+        visit.hold(act, Client::Acme, "payments", "order-1").await?;
+        for (name, action, button, result) in [
+            ("anna", "Propose resolve", "Propose 1 change", "1 waiting for a second operator"),
+            ("ben", "Approves the proposal of anna.", "Settle 1 key", "1 resolved."),
+        ] {
+            let seat = visit.sign_in_as_operator(act, name, "/settle").await?;
+            seat.size(1_024, 500).await?;
+            choose_file(&seat, "order,status\n1,captured\n").await?;
+            seat.choose("select[data-value=captured]", "Paid").await?;
+            seat.sees("#settle-choices[aria-busy=false]").await?;
+            seat.click_named("#settle-choices button:enabled", "Show the table").await?;
+            seat.sees("form[aria-busy=false] #settle-table").await?;
+            let shown = seat.text("#settle-table .row-action").await?;
+            ensure!(shown.contains(action), "{name} reads: {shown}");
+
+            confirm(&seat, button).await?;
+            seat.sees_text(".settled", result).await?;
+            is_in_window(&seat, ".settled").await?;
+        }
+        Ok(())
     })
     .await;
 }
