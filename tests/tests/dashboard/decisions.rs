@@ -61,7 +61,7 @@ async fn an_order_number_leads_to_a_recorded_result_without_a_mouse() {
         four_stuck_keys(act, visit).await?;
         let anna = visit.sign_in(act, "operator", "/").await?;
         anna.is_live().await?;
-        anna.type_keys("/7012").await?;
+        anna.type_keys(&format!("/{}", STUCK[1])).await?;
         anna.press("Enter").await?;
         reads_what_happened(&anna).await?;
         // The heading has the focus. The button is a few steps behind it.
