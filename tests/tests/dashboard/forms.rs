@@ -40,7 +40,8 @@ async fn a_form_is_sent_once_whether_the_repeat_comes_before_or_after_the_respon
         anna.sees(".report").await?;
         anna.fill("input[list=link-reasons]", "ticket 4711").await?;
         anna.evaluate(COUNT_POSTS).await?;
-        anna.double_click(".acknowledge button", "!!document.querySelector('#link')").await?;
+        anna.double_click(".acknowledge [type=submit]", "!!document.querySelector('#link')")
+            .await?;
         has_posted(&anna, 1).await?;
 
         anna.click("#report-links button").await?;
@@ -81,9 +82,12 @@ async fn after_a_decision_the_next_key_press_acts_on_no_other_record() {
         anna.sees(REASON_FIELD).await?;
         anna.submit("has left", "Revoke token").await?;
         anna.until("the token has left the list", &format!("{listed} === 2")).await?;
+        anna.press("Enter").await?;
         draws(&anna).await?;
-        let focused = anna.evaluate("document.activeElement.ariaLabel").await?;
-        ensure!(focused == "Tokens", "the focus is on {focused}");
+        ensure!(anna.count("dialog[open]").await? == 0, "Enter acts on another token");
+        anna.press("Tab").await?;
+        let is_in_list = "!!document.activeElement.closest('[aria-label=Tokens]')";
+        ensure!(anna.evaluate(is_in_list).await? == true, "the keyboard has lost its place");
         Ok(())
     })
     .await;
@@ -211,7 +215,8 @@ async fn an_open_dialog_allows_a_release_once_the_wait_has_ended() {
         anna.sees_named(&format!("{SUBMIT}:disabled"), "Release").await?;
         later(&format!("{SUBMIT}:enabled")).await?;
         anna.sees_named(SUBMIT, "Release up to 2 keys").await?;
-        ensure!(anna.count("#still-working").await? == 0);
+        let text = anna.text("dialog[open]").await?;
+        ensure!(!text.contains("may still be working"), "{text}");
 
         // A release that can already be confirmed grows only if you say so.
         anna.reload().await?;

@@ -31,7 +31,12 @@ pub(super) fn GroupNotes(
 ) -> impl IntoView {
     let earlier_unknown =
         group.earlier_unknown.then(|| view! { <p class="group-warning">{EARLIER_UNKNOWN}</p> });
-    let waiting = Memo::new(move |_| group.waiting(app.store_now()));
+    // A dialog does not load its groups again.
+    let waiting = Memo::new(move |_| {
+        let now_us = app.store_now();
+        let has_ended = group.wait_until_us.is_some_and(|until_us| until_us <= now_us);
+        if has_ended { None } else { group.waiting(now_us) }
+    });
 
     view! {
         {origin.map(|origin| view! { <p class="faint">{origin}</p> })}

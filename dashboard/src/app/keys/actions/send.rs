@@ -18,6 +18,7 @@ use leptos::prelude::*;
 
 use super::{Acting, keep};
 use crate::app::App;
+use crate::app::browser::send_once::send_once;
 use crate::app::browser::{dom, fetch};
 use crate::logic::actions::Task;
 use crate::logic::route::Route;
@@ -37,8 +38,11 @@ struct Change {
 
 /// Changes the keys, and shows the results.
 pub(super) fn submit(app: App) {
+    send_once(app.acting.busy, send_and_show(app));
+}
+
+async fn send_and_show(app: App) {
     let acting = app.acting;
-    acting.busy.set(true);
     acting.failure.set(None);
     acting.has_met_new_doubt.set(false);
 
@@ -50,13 +54,10 @@ pub(super) fn submit(app: App) {
         }
     });
 
-    leptos::task::spawn_local(async move {
-        let response = send(acting).await;
-        leaving.remove();
-        escape.remove();
-        acting.busy.set(false);
-        show_response(app, response);
-    });
+    let response = send(acting).await;
+    leaving.remove();
+    escape.remove();
+    show_response(app, response);
 }
 
 /// Shows the results or the failure, and makes pages reload if any key may have changed.
