@@ -204,17 +204,18 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
     // The scan below reads only stuck and running keys. An index has the proposals for the others.
     let from_index = proposed_keys::read(admin).await?.keys;
     for (identity, key) in &from_index {
-        let version = format!("{} {}", key.record.revision, key.author);
-        proposed.add_key(identity, &key.record, &version, Some(key.author.as_str()));
+        let author = key.proposed.author.as_deref();
+        let version = format!("{} {}", key.record.revision, author.unwrap_or_default());
+        proposed.add_key(identity, &key.record, &version, author);
     }
 
     let mut records = admin.driver.open_records(ReadLimits::STUCK);
     while let Some(page) = records.next().await? {
         let view = View::now(admin);
         let keys: Vec<_> = page.iter().collect();
-        let authors = proposal::authors(admin, &keys).await?;
+        let proposals = proposal::of_keys(admin, &keys).await?;
         for (identity, record) in keys {
-            if let Some(author) = authors.get(identity)
+            if let Some(author) = proposals.get(identity).and_then(|it| it.author.as_ref())
                 && !from_index.contains_key(identity)
             {
                 let version = format!("{} {author}", record.revision);

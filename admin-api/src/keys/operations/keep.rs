@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use latchkey_api::keys::operations::{BulkOperated, Operated};
+use latchkey_api::keys::operations::{BulkOperated, Operated, Selected};
 use latchkey_api::keys::retention::{BulkKeep, KEEP_DAYS_MAX, Keep};
 
 use super::command::Command;
@@ -34,7 +34,8 @@ pub(crate) async fn keep(
     Path(identity_hex): Path<String>,
     Body(Keep { seen, reason, days }, _memory_permit): Body<Keep>,
 ) -> ApiResult<Response> {
-    change_one_key(admin, &actor, &identity_hex, seen, keep_command(reason, days)?).await
+    let key = Selected { identity: identity_hex, seen, proposal: None };
+    change_one_key(admin, &actor, key, keep_command(reason, days)?).await
 }
 
 /// Keep several stuck keys longer

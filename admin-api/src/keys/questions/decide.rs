@@ -235,7 +235,7 @@ async fn change_key(
         format!("The service has answered \"{answer}\" for attempt {}.", record.attempt)
     };
 
-    let target = Target::of(identity, record);
+    let target = Target::of(identity, &record);
     let requester = Requester { actor: &actor, reason: &reason };
     let change = prepare(admin, requester, target, what, Instant::now() + STORE_TIMEOUT).await?;
     let is_bulk = false;
