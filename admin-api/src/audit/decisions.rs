@@ -4,22 +4,20 @@
 //! file has one line for both.
 
 use std::collections::HashSet;
-use std::ops::Range;
 use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::Response;
 use latchkey_api::Named as _;
-use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, AuditQuery, Phase};
+use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, Phase};
 use latchkey_api::keys::doubts;
 use latchkey_core::time::HOUR_US;
 
+use super::CHUNK;
 use super::download::{self, Parts};
-use super::list::wanted;
-use super::{CHUNK, days};
+use super::filter::Filter;
 use crate::Admin;
 use crate::auth::extract::Viewer;
-use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 use crate::time_text::date_and_time;
@@ -40,13 +38,10 @@ pub(crate) async fn export(
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<AuditCsvQuery>,
 ) -> ApiResult<Response> {
-    let AuditCsvQuery { actor: user, people, action, subject, from, to } = query;
-    let times = days::range(from.as_deref(), to.as_deref())?;
+    let filter = Filter::new(&admin, query, actor.sees()).await?;
     let decisions = Decisions {
-        query: AuditQuery { actor: user, people, action, subject, ..AuditQuery::default() },
-        scope: actor.sees(),
-        before: times.end.checked_add(OUTCOME_DELAY_MAX_US),
-        times,
+        before: filter.numbers.end.checked_add(OUTCOME_DELAY_MAX_US),
+        filter,
         ended_intents: HashSet::new(),
     };
     download::start(admin, &actor, decisions).await
@@ -54,11 +49,7 @@ pub(crate) async fn export(
 
 /// An export in progress. It reads the log from the newest entry to the oldest.
 struct Decisions {
-    query: AuditQuery,
-    scope: Scope,
-    /// The times to export, in µs. They are also entry numbers, because an entry's number is its
-    /// time.
-    times: Range<u64>,
+    filter: Filter,
     /// The number of the last entry that was read.
     before: Option<u64>,
     /// The intents that are still to be read, and whose outcome was read already.
@@ -90,7 +81,7 @@ impl Parts for Decisions {
     async fn next(&mut self, admin: &Admin) -> ApiResult<Option<String>> {
         let log = admin.driver.side_data().audit_entries();
         let mut rows = log.latest(self.before, CHUNK).await?;
-        rows.retain(|(number, _)| *number >= self.times.start);
+        rows.retain(|(number, _)| *number >= self.filter.numbers.start);
         if rows.is_empty() {
             return Ok(None);
         }
@@ -101,7 +92,7 @@ impl Parts for Decisions {
             // The log is read backwards, so an outcome comes before its intent. An intent gets a
             // line only if it has no outcome.
             let has_outcome = self.ended_intents.remove(&number);
-            let needs_line = !has_outcome && self.times.contains(&number);
+            let needs_line = !has_outcome && self.filter.numbers.contains(&number);
             let Ok(entry) = serde_json::from_str::<AuditEntry>(&text) else {
                 if needs_line {
                     lines.push_str(&unreadable_line(number));
@@ -110,7 +101,7 @@ impl Parts for Decisions {
             };
 
             self.ended_intents.extend(entry.intent);
-            if needs_line && wanted(&entry, &self.query, &self.scope) {
+            if needs_line && self.filter.has(&entry) {
                 lines.push_str(&line(&entry));
             }
         }

@@ -20,6 +20,7 @@ mod chain;
 pub(crate) mod days;
 pub(crate) mod decisions;
 pub(crate) mod download;
+mod filter;
 pub(crate) mod list;
 mod page;
 mod report;
@@ -66,6 +67,7 @@ pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
         outcome: None,
         bulk: false,
         outcomes: Vec::new(),
+        bulk_change: None,
     }
 }
 

@@ -6,6 +6,7 @@
 //! options that follow each other closely.
 
 use std::collections::HashSet;
+use std::ops::Range;
 
 use latchkey_api::audit::{AuditEntry, Phase};
 use latchkey_api::keys::operations::OperationOutcome;
@@ -51,6 +52,8 @@ impl Page {
         let index = self.group_of(&entry).unwrap_or_else(|| self.begin_group(&entry));
         let group = &mut self.groups[index];
         group.oldest_us = entry.at_us;
+        let latest = &mut self.entries[group.index];
+        latest.bulk_change = Some(format!("{}-{}", entry.number, latest.number));
 
         // Count each key once, by the first entry that we meet. That is its outcome, or else an
         // intent whose outcome was never written.
@@ -59,7 +62,7 @@ impl Page {
                 Some(outcome) if entry.phase == Phase::Outcome => outcome,
                 Some(_) | None => OperationOutcome::Unknown.into(),
             };
-            let counts = &mut self.entries[group.index].outcomes;
+            let counts = &mut latest.outcomes;
             match counts.iter_mut().find(|(known, _)| *known == outcome) {
                 Some((_, keys)) => *keys += 1,
                 None => counts.push((outcome, 1)),
@@ -76,7 +79,14 @@ impl Page {
     }
 }
 
-fn is_same_command(one: &AuditEntry, other: &AuditEntry) -> bool {
+/// The numbers that the entries of a group lie within. Its `name` is that of the first entry and
+/// that of the last, as in `17-42`.
+pub(super) fn numbers_of_group(name: &str) -> Option<Range<u64>> {
+    let (first, last) = name.split_once('-')?;
+    Some(first.parse().ok()?..last.parse::<u64>().ok()?.checked_add(1)?)
+}
+
+pub(super) fn is_same_command(one: &AuditEntry, other: &AuditEntry) -> bool {
     one.actor == other.actor
         && one.action == other.action
         && one.reason == other.reason

@@ -91,6 +91,7 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
         let identities = reported::of_rejected_request(admin, &terms.scope, query).await?;
         let keys = summaries(admin, &terms, identities).await?;
         found.keys.extend(keys.into_iter().filter(|key| terms.allows(key)).take(FOUND_MAX));
+        found.is_rejected_request = !found.keys.is_empty();
     }
     Ok(found)
 }
@@ -146,7 +147,8 @@ async fn search_among(
 
     more |= found.len() > FOUND_MAX;
     let keys = found.into_iter().take(FOUND_MAX).map(|(_, key)| key.clone()).collect();
-    Ok(FoundKeys { keys, exact, client, more, now_us: open.now_us })
+    let now_us = admin.driver.moment().now.0;
+    Ok(FoundKeys { keys, exact, is_rejected_request: false, client, more, now_us })
 }
 
 /// How well a key fits, the best first.

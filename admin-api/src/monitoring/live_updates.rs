@@ -118,6 +118,9 @@ pub(crate) async fn listen(
 
 /// The event for a listener with `scope`. `event` counts the keys and workers of all namespaces, so
 /// they are counted again for a listener who sees only some.
+///
+/// `event` can be hours old on a quiet system, and pages set their clocks by it. So it gets the time
+/// at which it is sent.
 async fn within(
     admin: Arc<Admin>,
     scope: Scope,
@@ -131,6 +134,8 @@ async fn within(
             .filter(|worker| scope.has(&worker.namespace) && worker.silence() <= GATEWAY_LIVE);
         event.workers = own.count() as u64;
     }
+    event.now_us = admin.driver.moment().now.0;
+
     // Numbers and booleans always serialise.
     let data = serde_json::to_string(&event).unwrap_or_default();
     Ok(SseEvent::default().event("state").id(id.to_string()).data(data))
@@ -209,20 +214,19 @@ fn is_same_state(last: &Event, event: &Event) -> bool {
 async fn current_state(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
     let workers = admin.endpoint.gateways().live(Instant::now()).workers;
     let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);
+    let now_us = admin.driver.moment().now.0;
 
     let seen = async {
         let latest = admin.driver.side_data().audit_entries().latest(None, 1).await?;
         let audit = latest.first().map_or(0, |(number, _)| *number);
         let open = count_open_keys(admin, &Scope::ALL).await?;
-        ApiResult::Ok((open, audit, admin.driver.moment().now.0))
+        ApiResult::Ok((open, audit))
     };
     match seen.await {
-        Ok((open, audit, now_us)) => {
-            Event { open, audit, workers, store: true, loss_until_us, now_us }
-        }
+        Ok((open, audit)) => Event { open, audit, workers, store: true, loss_until_us, now_us },
         Err(_) => {
-            let (open, audit, now_us) =
-                last.map(|last| (last.open.clone(), last.audit, last.now_us)).unwrap_or_default();
+            let (open, audit) =
+                last.map(|last| (last.open.clone(), last.audit)).unwrap_or_default();
             Event { open, audit, workers, store: false, loss_until_us, now_us }
         }
     }

@@ -22,7 +22,7 @@ use tokio::try_join;
 use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
-use crate::statistics::MINUTES_MAX;
+use crate::statistics::{MINUTES_MAX, Question};
 
 const CLIENTS_MAX: usize = 20;
 /// The [`severity`] of a day on which observing has found nothing.
@@ -40,7 +40,11 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<ObservationList>> {
-    let scope = actor.sees();
+    Ok(Json(read(&admin, &Question::total(actor.sees())).await?))
+}
+
+/// What observing has found in the requests that `selected` adds up to one sum.
+pub(super) async fn read(admin: &Admin, selected: &Question) -> ApiResult<ObservationList> {
     let observations = admin.endpoint.observations();
     // `MINUTES_MAX` is one day, so all statistics here are of the last 24 hours.
     let (mut listed, mut orders, mut unclear, mut over_limits, mut day) = try_join!(
@@ -48,13 +52,14 @@ pub(crate) async fn list(
         observations.orders_paid_twice(&admin.driver).err_into(),
         observations.cannot_tell(&admin.driver).err_into(),
         observations.over_limits(&admin.driver).err_into(),
-        admin.statistics.wholes(&scope, By::Total, MINUTES_MAX),
+        admin.statistics.wholes_of(selected, MINUTES_MAX),
     )?;
 
-    listed.retain(|request| scope.has(&request.namespace));
-    orders.retain(|order| scope.has(&order.namespace));
-    unclear.retain(|request| scope.has(&request.namespace));
-    over_limits.retain(|request| scope.has(&request.namespace));
+    listed.retain(|request| selected.has(&request.namespace, &request.rule, &request.client));
+    orders.retain(|order| selected.has(&order.namespace, &order.rule, &order.client));
+    unclear.retain(|request| selected.has(&request.namespace, &request.rule, &request.client));
+    // Gateways report these without their clients.
+    over_limits.retain(|request| selected.has_rule(&request.namespace, &request.rule));
     // `By::Total` gives at most one row, with the sums of the last day.
     let day = day.pop().map(|whole| whole.sums.observed).unwrap_or_default();
     let mut list = ObservationList {
@@ -68,9 +73,10 @@ pub(crate) async fn list(
 
     // Read the details only if observing has found anything.
     if severity(&day) != NOTHING_FOUND {
+        let by_client = Question { by: By::Client, ..selected.clone() };
         let (mut clients, hours) = try_join!(
-            admin.statistics.wholes(&scope, By::Client, MINUTES_MAX),
-            admin.statistics.hours(&scope, |span| span.sums.observed.ran_twice()),
+            admin.statistics.wholes_of(&by_client, MINUTES_MAX),
+            admin.statistics.hours(selected, |span| span.sums.observed.ran_twice()),
         )?;
         clients.retain(|whole| severity(&whole.sums.observed) != NOTHING_FOUND);
         clients.sort_by_key(|whole| Reverse(severity(&whole.sums.observed)));
@@ -82,7 +88,7 @@ pub(crate) async fn list(
         list.clients = clients.into_iter().take(CLIENTS_MAX).map(client).collect();
         list.hours = hours;
     }
-    Ok(Json(list))
+    Ok(list)
 }
 
 /// What observing has found, for sorting: orders that were paid twice, and then all else.

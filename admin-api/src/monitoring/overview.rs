@@ -13,12 +13,12 @@ use latchkey_api::overview::status::Status;
 use latchkey_api::statistics::StatisticsQuery;
 
 use super::status::{Facts, OUTAGE_MINUTES, with_finding};
-use super::{outages, statistics};
+use super::{observations, outages, statistics};
 use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
-use crate::statistics::MINUTES_MAX;
+use crate::statistics::{MINUTES_MAX, Question};
 
 const OBSERVED_MAX: usize = 50;
 
@@ -43,20 +43,32 @@ pub(crate) async fn show(
         outages::list(state(), viewer(), window).await.map(|outages| Some(outages.0))
     };
 
-    let (Json(statistics), facts, Json(savings), longer_outages) = tokio::try_join!(
-        statistics::show(state(), viewer(), query),
-        Facts::read(&admin, &actor),
-        statistics::savings(state(), viewer()),
-        longer_outages,
-    )
-    .map_err(|error| with_finding(&admin, error))?;
+    // `Facts` also has only the observations of all rules and clients together.
+    let (rule, client) = (query.0.rule.clone(), query.0.client.clone());
+    let selected_observations = async {
+        if rule.is_none() && client.is_none() {
+            return Ok(None);
+        }
+        let selected = Question { rule, client, ..Question::total(actor.sees()) };
+        observations::read(&admin, &selected).await.map(Some)
+    };
+
+    let (Json(statistics), facts, Json(savings), longer_outages, selected_observations) =
+        tokio::try_join!(
+            statistics::show(state(), viewer(), query),
+            Facts::read(&admin, &actor),
+            statistics::savings(state(), viewer()),
+            longer_outages,
+            selected_observations,
+        )
+        .map_err(|error| with_finding(&admin, error))?;
 
     let mut overview = Overview {
         status: facts.status(),
         statistics,
         gateways: facts.gateways.unwrap_or_default(),
         budgets: facts.budgets,
-        observations: facts.observations,
+        observations: selected_observations.unwrap_or(facts.observations),
         duplicates: facts.duplicates,
         refused: facts.refused,
         replayed_errors: facts.stored_errors,

@@ -3,6 +3,7 @@
 //! A *span* has the sums of a short time, such as a minute, for charts. A *whole* has those of the
 //! whole window.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use axum::Json;
@@ -11,7 +12,7 @@ use futures_util::TryFutureExt as _;
 use latchkey_api::problem::Code;
 use latchkey_api::statistics::{
     By, ConflictList, ConflictQuery, Ever, HISTORY_MINUTES, KeyConflicts, Savings, Span,
-    Statistics, StatisticsQuery,
+    Statistics, StatisticsQuery, WindowRejections,
 };
 use latchkey_core::record::counter::Counts;
 use latchkey_state::reports::conflicts::{CLASHES_MAX, Clash};
@@ -44,7 +45,7 @@ pub(crate) async fn show(
 ) -> ApiResult<Json<Statistics>> {
     let StatisticsQuery { by, rule, client, spans_from_s, .. } = query;
     let minutes = within("minutes", query.minutes.unwrap_or(MINUTES), HISTORY_MINUTES)?;
-    let (width, range) = admin.statistics.window(minutes);
+    let (width, range) = admin.statistics.part_of_window(minutes, query.from_s, query.to_s)?;
 
     // The server stores its counts in the background. If it has never done so, do it now: whoever
     // has just sent a first request must not read that there were none.
@@ -106,8 +107,9 @@ pub(crate) async fn savings(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<Savings>> {
+    let all = Question::total(actor.sees());
     Ok(Json(Savings {
-        hours: admin.statistics.hours(&actor.sees(), |span| span.sums.true_replays()).await?,
+        hours: admin.statistics.hours(&all, |span| span.sums.true_replays()).await?,
     }))
 }
 
@@ -124,21 +126,41 @@ pub(crate) async fn conflicts(
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<ConflictQuery>,
 ) -> ApiResult<Json<ConflictList>> {
-    let (_, window) = admin.statistics.window(minutes(query.minutes.unwrap_or(60))?);
+    let minutes = minutes(query.minutes.unwrap_or(60))?;
+    let (_, window) = admin.statistics.part_of_window(minutes, query.from_s, query.to_s)?;
     let mut clashes = admin.endpoint.conflicts().clashes(&admin.driver).await?;
     let is_cut = clashes.len() >= CLASHES_MAX;
     let scope = actor.sees();
     clashes.retain(|(_, clash)| scope.has(&clash.namespace));
     let keys = clashes
         .into_iter()
-        .map(key_conflicts)
-        .filter(|key| key.last_at_us / 1_000_000 >= window.start);
+        .map(|(identity, clash)| key_conflicts(identity, clash, &window))
+        .filter(|key| {
+            let may_have_run_twice =
+                key.duplicates > 0 && window.contains(&(key.last_at_us / 1_000_000));
+            key.in_window.requests > 0 || may_have_run_twice
+        });
     Ok(Json(ConflictList { keys: keys.collect(), is_cut }))
 }
 
-fn key_conflicts((identity, clash): (String, Clash)) -> KeyConflicts {
-    let Clash { rule, client, label, conflicts, mismatches, duplicates, last_at_us, .. } = clash;
-    KeyConflicts { identity, rule, client, label, conflicts, mismatches, duplicates, last_at_us }
+fn key_conflicts(identity: String, clash: Clash, window: &Range<u64>) -> KeyConflicts {
+    let in_window = clash.rejections_during(window).map(|burst| WindowRejections {
+        requests: burst.requests,
+        last_at_us: burst.last_at_us,
+        is_upper_bound: !burst.is_within(window),
+    });
+    KeyConflicts {
+        identity,
+        rule: clash.rule,
+        client: clash.client,
+        label: clash.label,
+        rejected_label: clash.rejected_label,
+        conflicts: clash.conflicts,
+        mismatches: clash.mismatches,
+        duplicates: clash.duplicates,
+        last_at_us: clash.last_at_us,
+        in_window: in_window.unwrap_or_default(),
+    }
 }
 
 /// `minutes`, if they are within the last day.

@@ -12,20 +12,18 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use latchkey_api::latency::{BOUNDS_MS, BUCKETS, percentile};
-use latchkey_api::statistics::{By, Span, Sums, Whole};
+use latchkey_api::problem::Code;
+use latchkey_api::statistics::{By, Span, Sums, Whole, span_s};
 use latchkey_core::time::{HOUR_S, SECOND_US};
 use latchkey_state::Driver;
 use latchkey_state::statistics::{Counted, Width, each, each_hour};
 
 use crate::auth::scope::Scope;
-use crate::http::problem::ApiResult;
+use crate::http::problem::{ApiError, ApiResult};
 use cache::{PeriodCache, Summary};
 
 /// Minutes are kept for a day. Longer windows have spans of an hour.
 pub(crate) const MINUTES_MAX: u64 = 1440;
-
-/// Windows up to this length have spans of ten seconds.
-const FINE_MINUTES: u64 = 60;
 
 /// Questions with a longer name of a rule or a client bypass the cache, because each cached period
 /// has a copy of these names.
@@ -66,40 +64,69 @@ impl StatisticsReader {
     /// The length of a span for a window of the last `minutes`, and that window in s. It has whole
     /// spans, and ends with the current one.
     pub(crate) fn window(&self, minutes: u64) -> (Width, Range<u64>) {
-        let width = match minutes {
-            ..=FINE_MINUTES => Width::TenSeconds,
-            _ if minutes <= MINUTES_MAX => Width::Minute,
-            _ => Width::Hour,
-        };
+        let width = [Width::TenSeconds, Width::Minute]
+            .into_iter()
+            .find(|width| width.seconds() == span_s(minutes))
+            .unwrap_or(Width::Hour);
         let to_s = width.start(self.now_s()) + width.seconds();
         (width, width.start(to_s.saturating_sub(minutes * 60))..to_s)
     }
 
+    /// The same for the part of the window from `from_s` until `to_s`, which grows to whole spans.
+    pub(crate) fn part_of_window(
+        &self,
+        minutes: u64,
+        from_s: Option<u64>,
+        to_s: Option<u64>,
+    ) -> ApiResult<(Width, Range<u64>)> {
+        let (from_s, to_s) = (from_s.unwrap_or(0), to_s.unwrap_or(u64::MAX));
+        if from_s >= to_s {
+            return Err(ApiError::new(Code::BadRequest, "to_s: use a time after from_s."));
+        }
+
+        let (width, window) = self.window(minutes);
+        let start_s = width.start(from_s.clamp(window.start, window.end));
+        let end_s = to_s.clamp(window.start, window.end).next_multiple_of(width.seconds());
+        Ok((width, start_s..end_s))
+    }
+
     /// Calls `take` with the spans within `range`, in their order.
+    ///
+    /// Servers write their minutes every second, and their hourly totals every 30 s, so a crash
+    /// leaves the two unequal. Every window therefore reads the minutes as far as they are kept, and
+    /// no window has fewer requests than a shorter one.
     pub(crate) async fn spans(
         &self,
         question: &Question,
         range: Range<u64>,
         mut take: impl FnMut(&[Span]) -> ApiResult<()>,
     ) -> ApiResult<()> {
+        let oldest_minute_s = Width::Minute.oldest(self.driver.moment().now);
+        let mut minutes = range.clone();
+        if range.start < oldest_minute_s {
+            minutes.start = oldest_minute_s.next_multiple_of(HOUR_S).min(range.end);
+
+            let mut sums = BTreeMap::new();
+            let add = |counted: Counted<'_>| question.add(&mut sums, range.start, counted);
+            each_hour(&self.driver, range.start..minutes.start, add).await?;
+            take(&question.items(sums))?;
+        }
+        if minutes.is_empty() {
+            return Ok(());
+        }
+
         let has_long_name = question
             .rule
             .iter()
             .chain(&question.client)
             .any(|name| name.len() > REMEMBERED_BYTES_MAX);
-        let is_in_hours = range.end - range.start > MINUTES_MAX * 60;
-        if !has_long_name && !is_in_hours {
-            return self.spans.each(&self.driver, question, range, take).await;
+        if !has_long_name {
+            return self.spans.each(&self.driver, question, minutes, take).await;
         }
 
         let mut sums = BTreeMap::new();
-        let from_s = range.start;
-        let add = |counted: Counted<'_>| question.add(&mut sums, from_s, counted);
-        if is_in_hours {
-            each_hour(&self.driver, range, add).await?;
-        } else {
-            each(&self.driver, range, add).await?;
-        }
+        let add = |counted: Counted<'_>| question.add(&mut sums, range.start, counted);
+        each(&self.driver, minutes, add).await?;
         take(&question.items(sums))
     }
 
@@ -110,58 +137,64 @@ impl StatisticsReader {
         by: By,
         minutes: u64,
     ) -> ApiResult<Vec<Whole>> {
+        self.wholes_of(&Question { by, ..Question::total(scope.clone()) }, minutes).await
+    }
+
+    /// The same for the requests that `question` selects.
+    pub(crate) async fn wholes_of(
+        &self,
+        question: &Question,
+        minutes: u64,
+    ) -> ApiResult<Vec<Whole>> {
         let mut wholes = Wholes::default();
         let add = |spans: &[Span]| {
             wholes.add(spans);
             Ok(())
         };
-        let question = Question { scope: scope.clone(), by, rule: None, client: None, width: None };
         let (_width, window) = self.window(minutes);
-        self.spans(&question, window, add).await?;
+        self.spans(question, window, add).await?;
         Ok(wholes.list())
     }
 
-    /// Calls `visit` with the sums of all rules for each minute of the last day. Returns when that
-    /// day begins, in s.
-    pub(crate) async fn minutes_of_the_day(
-        &self,
-        scope: &Scope,
-        mut visit: impl FnMut(&Span),
-    ) -> ApiResult<u64> {
-        let (width, range) = self.window(MINUTES_MAX);
-        let question = Question {
-            scope: scope.clone(),
-            by: By::Total,
-            rule: None,
-            client: None,
-            width: Some(width),
-        };
-        let take = |spans: &[Span]| {
-            spans.iter().for_each(&mut visit);
-            Ok(())
-        };
-        self.spans(&question, range.clone(), take).await?;
-        Ok(range.start)
-    }
-
-    /// A number of all rules for each of the last 24 hours, the latest at the end.
+    /// A number of the requests that `question` selects, for each of the last 24 hours. The latest
+    /// is at the end.
     pub(crate) async fn hours(
         &self,
-        scope: &Scope,
+        question: &Question,
         number: fn(&Span) -> u64,
     ) -> ApiResult<Vec<u64>> {
-        let mut minutes = Vec::new();
-        let from_s = self
-            .minutes_of_the_day(scope, |span| minutes.push((span.start_s, number(span))))
-            .await?;
+        let (width, day) = self.window(MINUTES_MAX);
+        let by_minute = Question { width: Some(width), ..question.clone() };
 
         let mut hours = vec![0; 24];
-        for (start_s, number) in minutes {
-            if let Some(sum) = hours.get_mut(((start_s - from_s) / HOUR_S) as usize) {
-                *sum += number;
+        let add = |spans: &[Span]| {
+            for span in spans {
+                let hour = span.start_s.saturating_sub(day.start) / HOUR_S;
+                if let Some(sum) = hours.get_mut(hour as usize) {
+                    *sum += number(span);
+                }
             }
-        }
+            Ok(())
+        };
+        self.spans(&by_minute, day.clone(), add).await?;
         Ok(hours)
+    }
+}
+
+impl Question {
+    /// One sum of all requests in `scope`.
+    pub(crate) const fn total(scope: Scope) -> Self {
+        Self { scope, by: By::Total, rule: None, client: None, width: None }
+    }
+
+    /// Whether the question selects requests of this namespace and rule.
+    pub(crate) fn has_rule(&self, namespace: &str, rule: &str) -> bool {
+        self.scope.has(namespace) && self.rule.as_ref().is_none_or(|wanted| wanted == rule)
+    }
+
+    /// Whether the question selects the requests of this namespace, rule and client.
+    pub(crate) fn has(&self, namespace: &str, rule: &str, client: &str) -> bool {
+        self.has_rule(namespace, rule) && self.client.as_ref().is_none_or(|wanted| wanted == client)
     }
 }
 
@@ -172,26 +205,22 @@ impl Summary for Question {
 
     fn period_s(&self) -> u64 {
         // The length of the pieces in which sums are cached. By client, a period has a span for
-        // each client, so longer periods save room.
-        if self.by == By::Client { HOUR_S } else { HOUR_S / 6 }
+        // each client, so longer periods save room. No span may be longer than its period.
+        if self.by == By::Client || self.width == Some(Width::Hour) { HOUR_S } else { HOUR_S / 6 }
     }
 
     fn add(&self, all: &mut Self::Sums, from_s: u64, counted: Counted<'_>) {
-        let Self { scope, by, rule, client, width } = self;
-        if !scope.has(counted.namespace)
-            || rule.as_ref().is_some_and(|rule| counted.rule != rule)
-            || client.as_ref().is_some_and(|client| counted.client != client)
-        {
+        if !self.has(counted.namespace, counted.rule, counted.client) {
             return;
         }
 
-        let (rule, client) = match by {
+        let (rule, client) = match self.by {
             By::Total => ("", ""),
             By::Rule => (counted.rule, ""),
             By::Client => (counted.rule, counted.client),
         };
         // Without a width, all counts go into one span, which begins at `from_s`.
-        let start_s = width.map_or(from_s, |width| width.start(counted.at_s));
+        let start_s = self.width.map_or(from_s, |width| width.start(counted.at_s));
         add_counted(
             all.entry((start_s, rule.to_owned(), client.to_owned())).or_insert_with(empty_sums),
             &counted,

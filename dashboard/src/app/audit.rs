@@ -52,6 +52,7 @@ pub(crate) fn AuditLogPage(app: App) -> impl IntoView {
             <a href=export_json download="latchkey-audit.jsonl">"Export as JSON lines"</a>
         </p>
         <Filters app query />
+        {live(move || query.with(hidden_filters))}
         <PageContent poll>{part(data, move |(query, page)| entries(app, query, page))}</PageContent>
     }
 }
@@ -59,8 +60,9 @@ pub(crate) fn AuditLogPage(app: App) -> impl IntoView {
 /// The first page that has entries, with the query that it is for.
 async fn load_page(query: AuditQuery) -> fetch::ApiResult<(AuditQuery, AuditPage)> {
     // Grouping lists a change to many keys as one entry. It is the default, except in a search for
-    // one key or token.
-    let grouped = Some(query.grouped.unwrap_or(query.subject.is_none()));
+    // one key or token, or for the keys of one such change.
+    let wants_keys = query.subject.is_some() || query.bulk_change.is_some();
+    let grouped = Some(query.grouped.unwrap_or(!wants_keys));
     let mut request = AuditQuery { grouped, ..query.clone() };
     let mut page = AuditPage { entries: Vec::new(), next: None };
 
@@ -139,6 +141,21 @@ fn Filters(app: App, query: Memo<AuditQuery>) -> impl IntoView {
     }
 }
 
+/// Names the filters that have no field, with a link that removes them.
+fn hidden_filters(query: &AuditQuery) -> Option<AnyView> {
+    let name = match (&query.bulk_change, query.before) {
+        (Some(_), Some(_)) => "older entries of one decision",
+        (Some(_), None) => "the keys of one decision",
+        (None, Some(_)) => "older entries",
+        (None, None) => return None,
+    };
+    let all = AuditQuery { bulk_change: None, before: None, ..query.clone() };
+    let all = href(&Route::Audit, &filters::write(&all));
+    let line =
+        view! { <p id="shown">"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> };
+    Some(line.into_any())
+}
+
 /// The table with a link to older entries, or the reason why there is nothing to show.
 fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
     let acts = acts(&page.entries, query);
@@ -157,7 +174,7 @@ fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
         .into_any();
     }
 
-    let rows = acts.iter().map(|act| row(app, act)).collect_view();
+    let rows = acts.iter().map(|act| row(app, query, act)).collect_view();
     let older = page.next.map(|before| {
         let query = filters::write(&AuditQuery { before: Some(before), ..query.clone() });
         view! { <a class="button" href=href(&Route::Audit, &query)>"Older entries"</a> }
@@ -170,7 +187,7 @@ fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
     .into_any()
 }
 
-fn row(app: App, act: &Act) -> AnyView {
+fn row(app: App, query: &AuditQuery, act: &Act) -> AnyView {
     let entry = &act.entry;
     let force = entry.force.then(|| view! { " "<span class="badge warn">"forced"</span> });
     let despite = (!entry.despite.is_empty())
@@ -183,7 +200,7 @@ fn row(app: App, act: &Act) -> AnyView {
                 {entry.who()}
             </th>
             <td>{entry.action.text(words::action)}{force}{despite}</td>
-            <td>{subject(entry)}</td>
+            <td>{subject(query, entry)}</td>
             <td>{result(act)}</td>
             <td class="reason">{entry.reason.clone()}{details(entry)}</td>
         </tr>
@@ -192,16 +209,15 @@ fn row(app: App, act: &Act) -> AnyView {
 }
 
 /// The key or token that `entry` is about. A group of keys links to the entries of its keys.
-fn subject(entry: &AuditEntry) -> AnyView {
+fn subject(query: &AuditQuery, entry: &AuditEntry) -> AnyView {
     // Only a grouped entry has `outcomes`: each result, with its number of keys.
     let key_count = entry.outcomes.iter().map(|(_, keys)| keys).sum();
     if key_count > 1 {
         let ungrouped = AuditQuery {
-            actor: Some(entry.actor.clone()),
-            action: entry.action.known(),
-            before: Some(entry.number + 1),
-            grouped: Some(false),
-            ..AuditQuery::default()
+            bulk_change: entry.bulk_change.clone(),
+            grouped: None,
+            before: None,
+            ..query.clone()
         };
         let address = href(&Route::Audit, &filters::write(&ungrouped));
         return view! { <a href=address>{words::keys(key_count).into_any()}</a> }.into_any();

@@ -36,7 +36,10 @@ pub(crate) fn DuplicatesPage(app: App) -> impl IntoView {
     let (poll, data) = page::load(app, move || query.get(), load_page);
     let confirming = Confirming::new(app);
     let export = move || {
-        let all_pages = DuplicateQuery { before: None, ..query.get() };
+        // Without `after_release`, the file would have both lists, and the page shows one.
+        let query = query.get();
+        let after_release = Some(query.after_release.unwrap_or(false));
+        let all_pages = DuplicateQuery { before: None, after_release, ..query };
         format!("{}{PREFIX}/duplicates/csv{}", dom::base(), filters::write(&all_pages))
     };
 

@@ -138,7 +138,11 @@ impl Tab {
         if kind == "state" {
             self.broadcast(&text);
         }
-        apply_event(self.app, &text);
+        let Ok(state) = serde_json::from_str::<Event>(&text) else { return };
+        // Only the stream sets the clock. Another tab's message can be old, because it waits while
+        // this tab is frozen.
+        self.app.sync_clock(state.now_us);
+        apply_event(self.app, &state);
     }
 
     fn on_message_from_tab(self, text: &str) {
@@ -146,7 +150,11 @@ impl Tab {
             TAKEN => self.close(),
             FREE => self.is_free.set_value(true),
             // The other tab passes on the server's state.
-            _ => apply_event(self.app, text),
+            _ => {
+                if let Ok(state) = serde_json::from_str(text) {
+                    apply_event(self.app, &state);
+                }
+            }
         }
     }
 
@@ -173,12 +181,10 @@ impl Tab {
     }
 }
 
-/// Takes the clock and the number of stuck keys from the JSON in `text`, and makes pages reload.
-fn apply_event(app: App, text: &str) {
-    let Ok(event) = serde_json::from_str::<Event>(text) else { return };
+/// Takes the number of stuck keys from `event`, and makes pages reload.
+fn apply_event(app: App, event: &Event) {
     // `store` says that the server can reach its store. Otherwise the numbers are old.
     if event.store {
-        app.sync_clock(event.now_us);
         app.stuck.set(Some(StuckKeys { count: event.open.stuck, more: event.open.more }));
     }
     app.stream.news.update(|news| *news += 1);

@@ -36,13 +36,13 @@ pub(crate) fn RefusedEventsCard(app: App, events: Memo<Vec<RefusedEvent>>) -> im
         has_events.get().then(|| {
             view! {
                 <section class="card" id="refusals">
-                    <h2>"Refused events"</h2>
+                    <h2>"Refused events in the last 7 days"</h2>
                     <div class="stack">{live(lines)}</div>
                     <p>
                         "Your service did not get these deliveries. Fix the cause, then have the \
                          sender deliver them again."
                     </p>
-                    <details><summary>"Events of the last 7 days"</summary>{live(table)}</details>
+                    <details><summary>"Events"</summary>{live(table)}</details>
                 </section>
             }
         })

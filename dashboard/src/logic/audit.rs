@@ -74,6 +74,7 @@ mod tests {
             outcome: None,
             bulk: false,
             outcomes: Vec::new(),
+            bulk_change: None,
         }
     }
 

@@ -30,7 +30,7 @@ pub struct Figure {
 /// names its period.
 #[must_use]
 pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
-    let sums = total(statistics, None);
+    let sums = total(statistics);
     let period = period(statistics);
     vec![
         in_flight(&statistics.open),
@@ -39,12 +39,14 @@ pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
     ]
 }
 
-/// The window of `statistics`, as its button names it: `Last 24 h`.
+/// The window of `statistics`, as its button names it: `Last 24 h`. A zoom has no button.
 fn period(statistics: &Statistics) -> String {
     let minutes = statistics.to_s.saturating_sub(statistics.from_s) / 60;
+    // The server reads its clock last, so a new span can have begun by then.
+    let ends_now = statistics.to_s + statistics.width_s > statistics.now_us / 1_000_000;
     match WINDOWS.iter().find(|(window, _)| *window == minutes) {
-        Some((_, name)) => format!("Last {name}"),
-        None => format!("Last {minutes} min"),
+        Some((_, name)) if ends_now => format!("Last {name}"),
+        Some(_) | None => "Chosen time".to_owned(),
     }
 }
 
@@ -125,7 +127,7 @@ mod tests {
     #[test]
     fn each_figure_names_its_period() {
         let budgets = BudgetList { total: 5, rejecting: 2, ..BudgetList::default() };
-        for (minutes, period) in [(15, "Last 15 min"), (1_440, "Last 24 h"), (20, "Last 20 min")] {
+        for (minutes, period) in [(15, "Last 15 min"), (1_440, "Last 24 h"), (20, "Chosen time")] {
             let window =
                 Statistics { from_s: 600, to_s: 600 + minutes * 60, ..statistics(10, 1, &[]) };
             let notes =

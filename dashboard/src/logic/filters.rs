@@ -21,6 +21,32 @@ pub struct ActiveFilter {
     pub without: KeyQuery,
 }
 
+/// The parameters of a query, as the address has them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Parameters {
+    /// The valid ones, as a query without its `?`.
+    pub valid: String,
+    /// The others, such as `stuck=maybe`.
+    pub invalid: Vec<String>,
+}
+
+impl Parameters {
+    /// Keeps each parameter of `query` with which the query so far `is_valid`.
+    pub fn of(query: &str, is_valid: &dyn Fn(&str) -> bool) -> Self {
+        let mut parameters = Self::default();
+        for parameter in query.trim_start_matches('?').split('&').filter(|text| !text.is_empty()) {
+            let separator = if parameters.valid.is_empty() { "" } else { "&" };
+            let longer = format!("{}{separator}{parameter}", parameters.valid);
+            if is_valid(&longer) {
+                parameters.valid = longer;
+            } else {
+                parameters.invalid.push(parameter.to_owned());
+            }
+        }
+        parameters
+    }
+}
+
 /// The states that keys in a list can have. Completed keys are found by name.
 pub fn listed() -> impl Iterator<Item = KeyState> {
     KeyState::all().filter(|state| *state != KeyState::Completed)
@@ -32,10 +58,17 @@ pub fn given(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// The filters in an address. An invalid address has none.
+/// The valid filters in an address. [`super::address::ignored`] names the others.
 #[must_use]
 pub fn read<T: DeserializeOwned + Default>(query: &str) -> T {
-    serde_urlencoded::from_str(query.trim_start_matches('?')).unwrap_or_default()
+    let Parameters { valid, .. } = Parameters::of(query, &|query| parse::<T>(query).is_some());
+    parse(&valid).unwrap_or_default()
+}
+
+/// The filters in a query without its `?`, if all of them are valid.
+#[must_use]
+pub fn parse<T: DeserializeOwned>(query: &str) -> Option<T> {
+    serde_urlencoded::from_str(query).ok()
 }
 
 /// `filters` as a query, for the address and for the API.
@@ -92,6 +125,7 @@ fn describe(query: &KeyQuery, name: &str, value: &str, write_time: fn(u64) -> St
         "age_min_s" => format!("Older than: {}", time::span(number.saturating_mul(1_000_000))),
         "attempt_min" => format!("Attempts: at least {text}"),
         "namespace" => format!("Namespace: {text}"),
+        "host" => format!("Host: {text}"),
         "method" => format!("Method: {text}"),
         "path" => format!("Path: {text}"),
         "status" => format!("Status: {text}"),
@@ -143,9 +177,10 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_address_has_no_filters() {
-        for query in ["?stuck=maybe", "?age_min_s=-1", "?colour=red"] {
-            assert_eq!(read::<KeyQuery>(query), KeyQuery::default());
+    fn an_invalid_filter_leaves_the_others_in_force() {
+        let of_rule = KeyQuery { rule: Some("pay".into()), ..KeyQuery::default() };
+        for query in ["?stuck=maybe&rule=pay", "?rule=pay&age_min_s=-1", "?colour=red&rule=pay"] {
+            assert_eq!(read::<KeyQuery>(query), of_rule);
         }
     }
 

@@ -1,6 +1,7 @@
 //! The dashboard's view logic, which can be tested without a browser.
 
 pub mod actions;
+pub mod address;
 pub mod audit;
 pub mod chart;
 pub mod failure;

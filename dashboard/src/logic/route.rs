@@ -66,7 +66,7 @@ pub struct Location {
 pub enum Link {
     /// A page with this query.
     Fixed(Route, &'static str),
-    /// A page with charts, which shows the same window as the open page.
+    /// A page with charts, which shows the same time as the open page.
     Window(Route),
 }
 

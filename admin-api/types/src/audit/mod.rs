@@ -92,6 +92,9 @@ pub struct AuditEntry {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<(OperationOutcome, usize)>))]
     pub outcomes: Vec<(Open<OperationOutcome>, usize)>,
+    /// With `outcomes`: use it as the filter `bulk_change` to get the entries of those keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bulk_change: Option<String>,
 }
 
 impl AuditEntry {
@@ -154,10 +157,13 @@ pub struct AuditQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]
     pub action: Option<Action>,
-    /// Only entries about this key or token. The first 8 digits are enough. A key's label, or a
-    /// word of it, works too.
+    /// Only entries about this key or token. The first 8 digits are enough. The client's key, the key
+    /// that the service got, a key's label, or a word of that label work too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// Only the entries of one bulk change. A `grouped` list has this value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bulk_change: Option<String>,
     /// The first day, in UTC, such as `2026-11-01`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
@@ -196,6 +202,9 @@ pub struct AuditCsvQuery {
     /// Only decisions about this key, label or token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// Only the decisions of one bulk change. A `grouped` list of the audit log has this value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bulk_change: Option<String>,
     /// The first day, in UTC, such as `2026-11-01`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
@@ -205,7 +214,8 @@ pub struct AuditCsvQuery {
 }
 
 impl From<AuditQuery> for AuditCsvQuery {
-    fn from(AuditQuery { actor, people, action, subject, from, to, .. }: AuditQuery) -> Self {
-        Self { actor, people, action, subject, from, to }
+    fn from(query: AuditQuery) -> Self {
+        let AuditQuery { actor, people, action, subject, bulk_change, from, to, .. } = query;
+        Self { actor, people, action, subject, bulk_change, from, to }
     }
 }

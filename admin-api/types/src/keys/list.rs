@@ -199,6 +199,9 @@ pub struct FoundKeys {
     /// Whether the text is a whole name of these keys, or 8 and more digits of their identity. Otherwise
     /// it is a part of their names, their client's name, or the id of a request that was rejected.
     pub exact: bool,
+    /// Whether the text is the id of a request that was rejected, and `keys` has that request's key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rejected_request: bool,
     /// The client that has the text as its name. `keys` then has its open keys and its latest ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,

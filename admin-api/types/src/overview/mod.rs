@@ -28,7 +28,7 @@ pub struct Overview {
     pub gateways: Fleet,
     /// The budget that rejects the most, and the totals.
     pub budgets: BudgetList,
-    /// With the latest 50 requests.
+    /// Those of the query's rule and client in the last day, with the latest 50 requests.
     pub observations: ObservationList,
     /// The requests that may have run twice, and that nobody has checked yet.
     #[serde(default)]

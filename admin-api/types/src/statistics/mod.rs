@@ -14,6 +14,16 @@ use crate::text::count;
 /// How far statistics reach back: 30 days.
 pub const HISTORY_MINUTES: u64 = 30 * 24 * 60;
 
+/// The length of a span in a window of the last `minutes`, in s.
+#[must_use]
+pub const fn span_s(minutes: u64) -> u64 {
+    match minutes {
+        0..=60 => 10,
+        61..=1_440 => 60,
+        _ => 3_600,
+    }
+}
+
 /// How requests are grouped.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, IntoStaticStr, EnumIter,
@@ -27,7 +37,7 @@ pub enum By {
     /// By rule.
     Rule,
     /// By rule and client. Each minute, the first 448 are counted by name, and 512 more with rejections or conflicts.
-    /// Windows of over a day name 100 in each hour: first those with errors, then the busiest.
+    /// An hour that is older than a day names 100: first those with errors, then the busiest.
     Client,
 }
 
@@ -38,10 +48,19 @@ pub enum By {
 #[serde(deny_unknown_fields)]
 pub struct StatisticsQuery {
     /// The last minutes to include, 1 to 43200 (30 days); 15 by default. Spans are 10 s long for up to 60
-    /// minutes, a minute long for up to a day, and an hour long for more. Hours can lack the last minute.
+    /// minutes, a minute long for up to a day, and an hour long for more. An hour that is older than a day
+    /// can lack the last 30 s of a server that crashed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 43200))]
     pub minutes: Option<u64>,
+    /// Narrows the last minutes to those from this time on, in s since the Unix epoch. It is rounded down to a whole span.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub from_s: Option<u64>,
+    /// Narrows the last minutes to those before this time, in s since the Unix epoch. It is rounded up to a whole span.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub to_s: Option<u64>,
     /// How requests are grouped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]
@@ -60,6 +79,15 @@ pub struct StatisticsQuery {
     /// Only requests of this client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
+}
+
+impl StatisticsQuery {
+    /// Whether the query selects the requests of this rule and client.
+    #[must_use]
+    pub fn has(&self, rule: &str, client: &str) -> bool {
+        self.rule.as_ref().is_none_or(|wanted| wanted == rule)
+            && self.client.as_ref().is_none_or(|wanted| wanted == client)
+    }
 }
 
 /// The numbers of one span of time.
@@ -118,6 +146,14 @@ pub struct ConflictQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 1440))]
     pub minutes: Option<u64>,
+    /// Narrows the last minutes to those from this time on, in s since the Unix epoch. It is rounded down to a whole span.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub from_s: Option<u64>,
+    /// Narrows the last minutes to those before this time, in s since the Unix epoch. It is rounded up to a whole span.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub to_s: Option<u64>,
 }
 
 /// A key whose requests were rejected because of another request with it.
@@ -133,6 +169,9 @@ pub struct KeyConflicts {
     /// The key's label. Empty if the last rejected request was a different one.
     #[serde(default)]
     pub label: String,
+    /// The label of the last rejected request, if that was a different one. That request never ran.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub rejected_label: String,
     /// Requests rejected with 409, because another request with this key was running.
     pub conflicts: u64,
     /// Requests rejected with 422, because the key was already used for a different request.
@@ -142,6 +181,21 @@ pub struct KeyConflicts {
     pub duplicates: u64,
     /// When a request was last rejected, in µs since the Unix epoch.
     pub last_at_us: u64,
+    /// The key's `conflicts` and `mismatches` in the time that the query names. The other numbers ignore that time.
+    #[serde(default)]
+    pub in_window: WindowRejections,
+}
+
+/// A key's rejected requests within some time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct WindowRejections {
+    /// How many requests were rejected.
+    pub requests: u64,
+    /// When the last of them was rejected, in µs since the Unix epoch.
+    pub last_at_us: u64,
+    /// Whether some of them may be outside that time. The server keeps only a few times for each key.
+    pub is_upper_bound: bool,
 }
 
 /// Keys with rejected requests: the latest 512.

@@ -20,6 +20,8 @@ const TICK_MS: i32 = 200;
 pub(crate) struct Poll {
     /// When the next request is due, and whether the last one failed.
     pub(crate) connection: RwSignal<Connection>,
+    /// Whether the page still has the response to its previous filter.
+    pub(crate) has_old_filter: RwSignal<bool>,
 }
 
 /// Sends one request, and passes its response to the page's handler. It hides the response's type,
@@ -37,7 +39,10 @@ pub(crate) fn poll<T: 'static, F: Future<Output = Result<T, Failure>> + 'static>
     let alive = true_until_cleanup();
     let round = new_round(fetch, on_response, Arc::clone(&alive));
 
-    let poll = Poll { connection: RwSignal::new(Connection::every(every_ms)) };
+    let poll = Poll {
+        connection: RwSignal::new(Connection::every(every_ms)),
+        has_old_filter: RwSignal::new(false),
+    };
     poll.pause_while(Pause::Dialog, move || app.is_dialog_open());
     poll.follow(app);
     leptos::task::spawn_local(run(app, poll.connection, alive, round));

@@ -80,9 +80,7 @@ fn Content(
     page_number: RwSignal<usize>,
     raising: Raising,
 ) -> impl IntoView {
-    let over_time = page::select(data, move |data| {
-        Some(retries(&points(&data.statistics, &chart::query(app).shown(), None)))
-    });
+    let over_time = page::select(data, |data| Some(retries(&points(&data.statistics))));
 
     let rules_and_total =
         page::select(data, |data| (rule_names(&data.budgets), data.budgets.total));

@@ -123,7 +123,13 @@ fn Report(app: App, query: Memo<ReportQuery>) -> impl IntoView {
 async fn load(app: App, query: ReportQuery) -> fetch::ApiResult<ReportWithLinks> {
     let report = fetch::get(&format!("/report{}", write(&query))).await?;
     let mut links = report_links::load(app).await?;
-    links.retain(|link| link.client == query.client);
+    links.retain(|link| {
+        // A link without a namespace may show the chosen one.
+        let is_of_namespace = query.namespace.is_none()
+            || link.namespace.is_none()
+            || link.namespace == query.namespace;
+        link.client == query.client && is_of_namespace
+    });
     Ok(ReportWithLinks { report, links })
 }
 

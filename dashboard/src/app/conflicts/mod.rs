@@ -6,7 +6,7 @@ mod tables;
 
 use latchkey_api::refused_events::RefusedEventList;
 use latchkey_api::results::error_rows;
-use latchkey_api::statistics::{By, ConflictList, Statistics, StatisticsQuery};
+use latchkey_api::statistics::{By, ConflictList, ConflictQuery, Statistics, StatisticsQuery};
 use leptos::prelude::*;
 
 use super::App;
@@ -22,10 +22,10 @@ use crate::logic::filters::write;
 use crate::logic::route::Route;
 use crate::logic::series::points;
 
-/// What the page shows.
+/// What the page shows, for the rule and client in its address.
 #[derive(Clone, Debug, PartialEq)]
 struct Data {
-    /// The numbers over time, for the selected rule and client.
+    /// The numbers over time.
     over_time: Statistics,
     /// The totals of each rule and client.
     whole: Statistics,
@@ -41,36 +41,42 @@ pub(crate) fn RejectionsPage(app: App) -> impl IntoView {
     let recent = Recent::new();
     let query = move || chart::statistics_query(app);
     let (poll, data) = page::load(app, query, move |query| load(recent, query));
-    let events = page::select(data, |data| data.refused.events.clone());
 
     view! {
         <PageHeader app poll title="Rejections" />
-        <RefusedEventsCard app events />
         <PageContent poll><Content app data /></PageContent>
     }
 }
 
 async fn load(recent: Recent, query: StatisticsQuery) -> fetch::ApiResult<Data> {
     let by_client = StatisticsQuery { by: Some(By::Client), spans: Some(false), ..query.clone() };
-    // The server's list of rejected keys reaches back one day at most.
-    let key_minutes = query.minutes.unwrap_or(60).min(DAY);
+    let key_query = ConflictQuery {
+        // The server's list of rejected keys reaches back one day at most.
+        minutes: query.minutes.map(|minutes| minutes.min(DAY)),
+        from_s: query.from_s,
+        to_s: query.to_s,
+    };
+
+    let mut keys: ConflictList = fetch::get(&format!("/conflicts{}", write(&key_query))).await?;
+    let mut refused: RefusedEventList = fetch::get("/refused-events").await?;
+    keys.keys.retain(|key| query.has(&key.rule, &key.client));
+    refused.events.retain(|event| query.has(&event.rule, &event.client));
 
     Ok(Data {
         over_time: recent.get(query).await?,
         whole: fetch::get(&format!("/statistics{}", write(&by_client))).await?,
-        keys: fetch::get(&format!("/conflicts?minutes={key_minutes}")).await?,
-        refused: fetch::get("/refused-events").await?,
+        keys,
+        refused,
     })
 }
 
 #[component]
 fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
-    let points = page::select(data, move |data| {
-        Some(points(&data.over_time, &chart::query(app).shown(), None))
-    });
+    let points = page::select(data, |data| Some(points(&data.over_time)));
     let refused = Memo::new(move |_| points.with(|points| points.as_ref().map(errors)));
     let rate = Memo::new(move |_| points.with(|points| points.as_ref().map(conflict_rate)));
 
+    let events = page::select(data, |data| data.refused.events.clone());
     let rows = page::select(data, |data| error_rows(&data.whole.wholes));
     // The error codes, sorted and each once. The remedies depend only on these, so new counts do
     // not redraw the remedy that you are reading.
@@ -83,6 +89,7 @@ fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
         }
         codes
     });
+    let is_over_a_day = Memo::new(move |_| chart::minutes(app) > DAY);
     let differing_events = part(data, |data| {
         let text = data.whole.differing_events()?;
         Some(view! { <p id="differing-events">{text}</p> })
@@ -91,6 +98,7 @@ fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
     view! {
         <div class="stack">
             <div class="choices"><WindowChoices app route=Route::Conflicts /></div>
+            <RefusedEventsCard app events />
             <div class="columns">
                 {part(data, |data| tables::conflicts(&data.whole.wholes))}
                 <ChartCard
@@ -113,7 +121,7 @@ fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
             </div>
             {differing_events}
             {live(move || codes.with(|codes| remedies::card(codes)))}
-            {part(data, move |data| tables::keys(app, &data.keys))}
+            {part(data, move |data| tables::keys(app, &data.keys, is_over_a_day.get()))}
         </div>
     }
 }

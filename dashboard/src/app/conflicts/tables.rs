@@ -3,16 +3,16 @@
 
 use latchkey_api::results::{ErrorRow, label};
 use latchkey_api::statistics::{ConflictList, KeyConflicts, Whole, conflicting};
+use latchkey_api::text::in_reading_order;
 use leptos::prelude::*;
 
 use super::remedies;
 use crate::app::browser::location::href;
+use crate::app::widgets::icons;
 use crate::app::widgets::notices::Empty;
 use crate::app::widgets::table::{NumberCell, ShownOf, Table, TableCard, TextCell};
 use crate::app::widgets::times::Ago;
-use crate::app::widgets::{chart, icons};
 use crate::app::{App, client_reports};
-use crate::logic::chart::DAY;
 use crate::logic::route::{Route, start};
 use crate::logic::series::{most_first, share};
 use crate::logic::time::count;
@@ -51,25 +51,17 @@ pub(super) fn errors(errors: &[ErrorRow]) -> AnyView {
 }
 
 /// The keys with the most rejections: conflicts, and different requests with the same key
-/// (`mismatches`). Nothing if there are none.
-pub(super) fn keys(app: App, list: &ConflictList) -> Option<AnyView> {
-    let number = |key: &&KeyConflicts| key.conflicts + key.mismatches;
-    let keys = most_first(list.keys.iter().filter(|key| number(key) > 0).collect(), number);
-    if keys.is_empty() {
-        return None;
-    }
-
-    let title = if chart::minutes(app) > DAY {
+/// (`mismatches`). The server keeps them for a day, which the title says if the page's window
+/// `is_over_a_day`. Otherwise, there is nothing without keys.
+pub(super) fn keys(app: App, list: &ConflictList, is_over_a_day: bool) -> Option<AnyView> {
+    let title = if is_over_a_day {
         "Keys with the most rejections in the last 24 hours"
     } else {
         "Keys with the most rejections"
     };
-    let rows = keys.iter().take(ROWS_MAX).map(|key| key_row(app, key)).collect_view();
-    let heads = ["Key", "Rejected", "Rule", "Client", "Last"];
-    let table =
-        view! { <Table id="conflicts-by-key" label=title heads numbers=1..2>{rows}</Table> }
-            .into_any();
 
+    let number = |key: &&KeyConflicts| key.in_window.requests;
+    let keys = most_first(list.keys.iter().filter(|key| number(key) > 0).collect(), number);
     let cut = list.is_cut.then(|| {
         view! {
             <p class="faint">
@@ -77,7 +69,25 @@ pub(super) fn keys(app: App, list: &ConflictList) -> Option<AnyView> {
             </p>
         }
     });
-    Some(view! { {card(title, keys.len(), table)}{cut} }.into_any())
+    if keys.is_empty() {
+        let is_incomplete = is_over_a_day || list.is_cut;
+        return is_incomplete.then(|| view! { {empty_card(title, "No keys")}{cut} }.into_any());
+    }
+
+    let rows = keys.iter().take(ROWS_MAX).map(|key| key_row(app, key)).collect_view();
+    let heads = ["Key", "Rejected", "Rule", "Client", "Last"];
+    let table =
+        view! { <Table id="conflicts-by-key" label=title heads numbers=1..2>{rows}</Table> }
+            .into_any();
+
+    let coarse = keys.iter().any(|key| key.in_window.is_upper_bound).then(|| {
+        view! {
+            <p class="faint">
+                "A number with \"up to\" can include rejections outside the chosen time."
+            </p>
+        }
+    });
+    Some(view! { {card(title, keys.len(), table)}{coarse}{cut} }.into_any())
 }
 
 fn card(title: &'static str, total: usize, content: AnyView) -> AnyView {
@@ -123,14 +133,24 @@ fn client_and_rule(client: &str, rule: &str) -> AnyView {
 
 fn key_row(app: App, key: &KeyConflicts) -> AnyView {
     let address = href(&Route::Key(key.identity.clone()), "");
-    let name = if key.label.is_empty() { start(&key.identity) } else { &key.label };
+    // The server knows only the rejected request's label if that request reused the key.
+    let (name, note) = match (key.label.as_str(), key.rejected_label.as_str()) {
+        ("", "") => (start(&key.identity), None),
+        ("", label) => {
+            (label, Some(view! { <p class="faint">"Label of the rejected request"</p> }))
+        }
+        (label, _) => (label, None),
+    };
+    let bound = if key.in_window.is_upper_bound { "up to " } else { "" };
+    let rejected = format!("{bound}{}", count(key.in_window.requests));
+
     view! {
         <tr data-identity=key.identity.clone()>
-            <th scope="row"><a href=address><code>{name.to_owned()}</code></a></th>
-            <NumberCell label="Rejected" text=count(key.conflicts + key.mismatches) />
+            <th scope="row"><a href=address><code>{in_reading_order(name)}</code></a>{note}</th>
+            <NumberCell label="Rejected" text=rejected />
             <TextCell label="Rule" text=key.rule.clone() />
             <TextCell label="Client" text=words::client(&key.client) />
-            <td data-label="Last"><Ago app at_us=key.last_at_us /></td>
+            <td data-label="Last"><Ago app at_us=key.in_window.last_at_us /></td>
         </tr>
     }
     .into_any()

@@ -94,7 +94,7 @@ fn SearchForm(
     }
 }
 
-/// Searches for `text`. Opens the page of a single match, and otherwise sets `response`.
+/// Searches for `text`. Opens the page of a single exact match, and otherwise sets `response`.
 fn search(
     app: App,
     text: &str,
@@ -113,7 +113,7 @@ fn search(
         }
 
         match result {
-            Ok(found) => match key_to_open(&found, &text) {
+            Ok(found) => match key_to_open(&found) {
                 Some(identity) => open_key(app, identity, text),
                 None => response.set(Some(Ok(Searched { found, text }))),
             },
@@ -126,32 +126,20 @@ fn search(
 }
 
 /// The identity of the key whose page opens at once. `None` if the list of results is needed: there
-/// is not exactly one key, or the list has more to say.
-fn key_to_open(found: &FoundKeys, text: &str) -> Option<String> {
+/// is not exactly one key, or the text is not its whole name.
+fn key_to_open(found: &FoundKeys) -> Option<String> {
     let [key] = found.keys.as_slice() else { return None };
 
-    // A key's page shows its current request. If `text` names an earlier try of the order, or a
-    // rejected request, the list has to say so first.
-    let names_other_request = key.is_earlier_try || is_rejected_request(found, text);
-    if found.client.is_some() || names_other_request {
-        return None;
-    }
-
-    Some(key.identity.clone())
+    // A key's page shows its current request. If the text names an earlier try of the order, or a
+    // client too, the list has to say so first.
+    let is_unambiguous = found.exact && !key.is_earlier_try && found.client.is_none();
+    is_unambiguous.then(|| key.identity.clone())
 }
 
 fn open_key(app: App, identity: String, text: String) {
     app.found_by.set(SearchHit { identity: identity.clone(), text });
     app.search_open.set(false);
     app.go(&Route::Key(identity), "");
-}
-
-/// Whether `text` is the id of a rejected request. The response does not say so, but that is the
-/// only match left if `text` names neither the keys that were found, nor their client.
-fn is_rejected_request(found: &FoundKeys, text: &str) -> bool {
-    let mut names = found.keys.iter().flat_map(|key| [&key.label, &key.key, &key.client]);
-    let is_named = names.any(|name| name.to_ascii_lowercase().contains(&text.to_ascii_lowercase()));
-    !is_named && !found.exact && found.client.is_none()
 }
 
 fn results(found: &FoundKeys, text: &str) -> AnyView {
@@ -171,10 +159,15 @@ fn results(found: &FoundKeys, text: &str) -> AnyView {
         .into_any();
     }
 
-    let summary = if is_rejected_request(found, text) {
+    let number = words::keys(keys.len());
+    let more = more.unwrap_or_default();
+    let summary = if found.is_rejected_request {
         "That request was rejected, and did not run. This is the state of its key:".to_owned()
+    } else if found.exact || client.is_some() {
+        format!("{number} found. {more}")
     } else {
-        format!("{} found. {}", words::keys(keys.len()), more.unwrap_or_default())
+        let text = in_reading_order(text);
+        format!("No exact match for \"{text}\". It is part of the name of {number}. {more}")
     };
 
     view! {

@@ -1,6 +1,7 @@
 //! The frame of every page.
 
 mod alert;
+mod ignored_filters;
 mod side;
 
 use latchkey_api::statistics::Statistics;
@@ -37,6 +38,7 @@ use crate::logic::route::Route;
 use crate::logic::words;
 use crate::logic::words::Tone;
 use alert::AlertBanner;
+use ignored_filters::IgnoredFilters;
 use side::Sidebar;
 
 /// The polling interval for the number of stuck keys, in ms.
@@ -99,7 +101,11 @@ fn SignedIn(app: App) -> impl IntoView {
             <div class="content">
                 <AlertBanner app />
                 <ReadOnlyBanner app />
-                <main id="main" tabindex="-1"><DataLossBanner app />{current_page}</main>
+                <main id="main" tabindex="-1">
+                    <DataLossBanner app />
+                    <IgnoredFilters app />
+                    {current_page}
+                </main>
             </div>
         </div>
         <ActionDialog app />

@@ -1,4 +1,4 @@
-//! The table of each client's request outcomes, for the rule and the time window in the URL.
+//! The table of each client's request outcomes, for the filter in the URL.
 
 use latchkey_api::statistics::{By, Outcomes, Statistics, StatisticsQuery, Whole};
 use leptos::prelude::*;

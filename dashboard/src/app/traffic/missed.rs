@@ -5,7 +5,7 @@ use latchkey_api::overview::status::Status;
 use leptos::prelude::*;
 
 use crate::app::App;
-use crate::app::browser::location::href;
+use crate::app::widgets::chart::ActiveFilters;
 use crate::app::widgets::notices::Empty;
 use crate::app::widgets::page::{PageContent, part};
 use crate::app::widgets::status::PageHeader;
@@ -21,6 +21,7 @@ pub(crate) fn MissedPage(app: App) -> impl IntoView {
     let (poll, data) = super::load(app);
     view! {
         <PageHeader app poll title="Missed" />
+        <ActiveFilters app route=Route::Missed />
         <PageContent poll>{part(data, move |data| table(app, &data.status))}</PageContent>
     }
 }
@@ -33,10 +34,9 @@ fn table(app: App, status: &Status) -> AnyView {
         .filter(|miss| rule.as_ref().is_none_or(|rule| *rule == miss.rule))
         .map(row)
         .collect();
-    let all = rule.map(|_| view! { <a href=href(&Route::Missed, "")>"Show all rules"</a> });
     if rows.is_empty() {
         return view! {
-            <Empty icon=icons::CHECK title="No missed requests in the last 15 minutes">{all}</Empty>
+            <Empty icon=icons::CHECK title="No missed requests in the last 15 minutes" />
         }
         .into_any();
     }
@@ -47,7 +47,6 @@ fn table(app: App, status: &Status) -> AnyView {
         <TableCard title>
             <Table id="missed" label=title heads numbers=3..4>{rows}</Table>
         </TableCard>
-        {all}
     }
     .into_any()
 }

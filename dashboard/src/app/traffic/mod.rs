@@ -34,12 +34,9 @@ pub(crate) fn RequestsPage(app: App) -> impl IntoView {
     }
 }
 
-/// Loads the numbers of all rules, for the window in the address.
+/// Loads the numbers of each rule, for the filter in the address.
 pub(crate) fn load(app: App) -> (Poll, page::Data<Data>) {
-    let query = move || {
-        let minutes = Some(chart::minutes(app));
-        StatisticsQuery { minutes, by: Some(By::Rule), ..StatisticsQuery::default() }
-    };
+    let query = move || StatisticsQuery { by: Some(By::Rule), ..chart::statistics_query(app) };
     let recent = Recent::new();
     page::load(app, query, move |query| {
         recent.within("/overview", query, |data: &mut Data| &mut data.statistics)
@@ -49,7 +46,7 @@ pub(crate) fn load(app: App) -> (Poll, page::Data<Data>) {
 /// The chart of requests under rules that enforce.
 #[component]
 pub(crate) fn OutcomesChart(app: App, data: page::Data<Data>) -> impl IntoView {
-    let data = chart_data(app, data, outcomes);
+    let data = chart_data(data, outcomes);
     view! {
         <ChartCard app id="outcomes" title="Request outcomes" caption="What clients got" data />
     }
@@ -58,9 +55,12 @@ pub(crate) fn OutcomesChart(app: App, data: page::Data<Data>) -> impl IntoView {
 /// The chart of requests under rules that only observe.
 #[component]
 pub(crate) fn ObservedChart(app: App, data: page::Data<Data>) -> impl IntoView {
-    // The "Observe mode" card covers the last day, so only a longer window needs this table.
-    let findings =
-        part(data, move |data| (chart::minutes(app) > DAY).then(|| observations::by_rule(data)));
+    // The "Observe mode" card covers the last day, so only another time needs this table.
+    let is_other_time = Memo::new(move |_| {
+        let query = chart::query(app);
+        chart::minutes(app) > DAY || query.from.is_some() || query.to.is_some()
+    });
+    let findings = part(data, move |data| is_other_time.get().then(|| observations::by_rule(data)));
 
     view! {
         <ChartCard
@@ -68,7 +68,7 @@ pub(crate) fn ObservedChart(app: App, data: page::Data<Data>) -> impl IntoView {
             id="observed-chart"
             title="Observed requests"
             caption="Requests that rules only observed"
-            data=chart_data(app, data, observed)
+            data=chart_data(data, observed)
         />
         {findings}
     }
@@ -77,7 +77,7 @@ pub(crate) fn ObservedChart(app: App, data: page::Data<Data>) -> impl IntoView {
 #[component]
 fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
     let is_observed = page::select(data, |data| {
-        data.observations.day.requests + total(&data.statistics, None).observed.requests > 0
+        data.observations.day.requests + total(&data.statistics).observed.requests > 0
     });
 
     view! {
@@ -90,20 +90,14 @@ fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
                 id="claim-latency"
                 title="Store latency"
                 caption="How long a request waits for the store before it runs"
-                data=chart_data(app, data, claim_latency)
+                data=chart_data(data, claim_latency)
             />
             {live(move || is_observed.get().then(|| view! { <ObservedChart app data /> }))}
         </div>
     }
 }
 
-/// A chart of the rule and the time in the address.
-fn chart_data(app: App, data: page::Data<Data>, make: fn(&Points) -> Chart) -> Memo<Option<Chart>> {
-    Memo::new(move |_| {
-        let query = chart::query(app);
-        data.with(|data| {
-            let points = points(&data.as_ref()?.statistics, &query.shown(), query.rule.as_deref());
-            Some(make(&points))
-        })
-    })
+/// A chart of the page's statistics.
+fn chart_data(data: page::Data<Data>, make: fn(&Points) -> Chart) -> Memo<Option<Chart>> {
+    page::select(data, move |data| Some(make(&points(&data.statistics))))
 }

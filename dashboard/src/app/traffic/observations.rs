@@ -12,9 +12,9 @@ use super::Data;
 use crate::app::App;
 use crate::app::widgets::copy::CopyButton;
 use crate::app::widgets::live::live;
-use crate::app::widgets::page;
 use crate::app::widgets::table::{NumberCell, Table};
 use crate::app::widgets::times::Ago;
+use crate::app::widgets::{chart, page};
 use crate::logic::overview::any_rule_observes;
 use crate::logic::series::{share, trend};
 use crate::logic::time::count;
@@ -46,10 +46,10 @@ pub(crate) fn ObservationsCard(app: App, data: page::Data<Data>) -> impl IntoVie
         is_observed.get().then(|| {
             view! {
                 <section class="card" id="observed">
-                    <h2>"Observe mode"</h2>
+                    <h2>"Observe mode in the last 24 hours"</h2>
                     {live(move || observations.with(summary))}
                     <OrdersPaidTwice app observations />
-                    {live(move || observations.with(|list| limit_table(&list.over_limits)))}
+                    {live(move || observations.with(|list| limit_table(app, &list.over_limits)))}
                     {live(move || observations.with(|list| client_table(&list.clients)))}
                     <div>
                         <CopyButton
@@ -92,7 +92,7 @@ fn summary(list: &ObservationList) -> AnyView {
 }
 
 /// The endpoints that enforcing would break. Nothing if there are none.
-fn limit_table(endpoints: &[EndpointOverLimit]) -> Option<AnyView> {
+fn limit_table(app: App, endpoints: &[EndpointOverLimit]) -> Option<AnyView> {
     if endpoints.is_empty() {
         return None;
     }
@@ -114,7 +114,10 @@ fn limit_table(endpoints: &[EndpointOverLimit]) -> Option<AnyView> {
     let table = view! {
         <Table id="observed-limits" label="Endpoints over a limit" heads numbers=2..3>{rows}</Table>
     };
-    Some(table.into_any())
+    let note = chart::query(app).client.map(|_| {
+        view! { <p class="faint">"Endpoints over a limit count the requests of all clients."</p> }
+    });
+    Some(view! { {table}{note} }.into_any())
 }
 
 fn client_table(clients: &[ObservedClient]) -> Option<AnyView> {

@@ -39,10 +39,18 @@ fn rule_links(app: App, data: &Data) -> AnyView {
         view! { <a class="button small" href=address aria-current=current>{text}</a> }
     };
 
-    let names = data.statistics.wholes.iter().map(|whole| whole.rule.clone());
-    let names = names.filter(|rule| !rule.is_empty());
+    // The statistics obey the filter, so they lack the other rules. The status lacks old rules.
+    let current = data.status.rules.iter().map(|row| &row.rule);
+    let counted = data.statistics.wholes.iter().map(|whole| &whole.rule);
+    let mut names = Vec::new();
+    for rule in current.chain(counted).filter(|rule| !rule.is_empty()) {
+        if let Err(index) = names.binary_search(rule) {
+            names.insert(index, rule.clone());
+        }
+    }
+
     let all = link(None, "All rules".to_owned());
-    let links = names.map(|rule| link(Some(rule.clone()), rule)).collect_view();
+    let links = names.into_iter().map(|rule| link(Some(rule.clone()), rule)).collect_view();
     view! { <div class="ranges" role="group" aria-label="Rule">{all}{links}</div> }.into_any()
 }
 

@@ -29,14 +29,26 @@ where
 {
     let query = Memo::new(move |_| query());
     let data = RwSignal::new(None);
+    let answered = RwSignal::new(None::<Q>);
 
-    let on_response = move |now: T| {
+    let request = move || {
+        let asked = query.get_untracked();
+        let response = fetch(asked.clone());
+        async move { Ok((asked, response.await?)) }
+    };
+    let on_response = move |(asked, now): (Q, T)| {
         if data.with_untracked(|before| before.as_ref() != Some(&now)) {
             data.set(Some(now));
         }
+        answered.set(Some(asked));
     };
-    let poll = poll(app, EVERY_MS, move || fetch(query.get_untracked()), on_response);
+    let poll = poll(app, EVERY_MS, request, on_response);
     poll.refresh_on_change(move || query.get());
+
+    Effect::new(move |_| {
+        let wanted = query.get();
+        poll.has_old_filter.set(answered.get().is_some_and(|answered| answered != wanted));
+    });
 
     (poll, data)
 }
@@ -70,8 +82,15 @@ pub(crate) fn PageContent(
     /// Drawn once, after the first response. They have to update themselves.
     children: ChildrenFn,
 ) -> impl IntoView {
-    let has_data = Memo::new(move |_| poll.connection.with(Connection::has_answer));
     let failure = Memo::new(move |_| poll.failure());
+    // The data of the previous filter stays only while that of the new filter is on its way.
+    let has_data = Memo::new(move |_| {
+        let new_filter_failed = poll.has_old_filter.get() && failure.with(Option::is_some);
+        // What no longer exists, such as a deleted key, is not merely out of date.
+        let is_gone = failure.with(|failure| failure.as_ref().is_some_and(Failure::is_not_found));
+        poll.connection.with(Connection::has_answer) && !new_filter_failed && !is_gone
+    });
+    let is_loading = move || (has_data.get() && poll.has_old_filter.get()).then_some("true");
 
     let content = move || {
         if has_data.get() {
@@ -90,7 +109,7 @@ pub(crate) fn PageContent(
 
     view! {
         {live(why_stale)}
-        <div class="stack" class:greyed=is_stale>{live(content)}</div>
+        <div class="stack" class:greyed=is_stale aria-busy=is_loading>{live(content)}</div>
     }
 }
 

@@ -45,7 +45,11 @@ pub(crate) fn PageHeader(
 /// Whether the page is up to date, and a button that pauses its updates.
 #[component]
 pub(crate) fn PollStatus(app: App, poll: Poll) -> impl IntoView {
-    let standing = Memo::new(move |_| poll.connection.with(Connection::standing));
+    let standing = Memo::new(move |_| {
+        let standing = poll.connection.with(Connection::standing);
+        let is_loading = standing == Standing::Live && poll.has_old_filter.get();
+        if is_loading { Standing::Waiting } else { standing }
+    });
     let is_paused =
         Memo::new(move |_| poll.connection.with(|connection| connection.is_paused(Pause::Wanted)));
 

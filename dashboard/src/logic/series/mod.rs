@@ -6,8 +6,6 @@
 //! The server omits empty spans, so they become zeros here. In a long window, several spans make
 //! one point, so that the points fit the chart.
 
-use std::ops::Range;
-
 use latchkey_api::latency::{BOUNDS_MS, percentile};
 
 use latchkey_api::statistics::{Statistics, Sums, Whole};
@@ -53,24 +51,21 @@ pub fn add_earlier(now: &mut Statistics, before: Statistics) {
     now.spans.splice(0..0, earlier);
 }
 
-/// The chart's points within `shown`, which is in s since the Unix epoch. Each sums up all clients,
-/// and all rules unless `rule` names one.
+/// The chart's points. Each sums up all rules and clients in `statistics`.
 #[must_use]
-pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -> Points {
-    let Statistics { from_s: first_s, to_s, .. } = *statistics;
+pub fn points(statistics: &Statistics) -> Points {
+    let Statistics { from_s, to_s, .. } = *statistics;
     let width_s = statistics.width_s.max(1);
 
-    // The first point begins with a span, and each point has a whole number of spans.
-    let from_s = shown.start.min(to_s).max(first_s);
-    let from_s = from_s - (from_s - first_s) % width_s;
-    let length_s = shown.end.min(to_s).saturating_sub(from_s);
+    // Each point has a whole number of spans.
+    let length_s = to_s.saturating_sub(from_s);
     let spans_per_point = length_s.div_ceil(width_s).div_ceil(POINTS_MAX).max(1);
     let step_s = width_s * spans_per_point;
     let count = length_s.div_ceil(step_s).min(POINTS_MAX);
 
     let first_results_s = first_results_s(statistics);
     let mut sums = vec![Sums::default(); usize::try_from(count).unwrap_or(0)];
-    for span in statistics.spans.iter().filter(|span| rule.is_none_or(|rule| span.rule == rule)) {
+    for span in &statistics.spans {
         let Some(offset_s) = span.start_s.checked_sub(from_s) else { continue };
         let Ok(index) = usize::try_from(offset_s / step_s) else { continue };
         let Some(point) = sums.get_mut(index) else { continue };
@@ -95,14 +90,12 @@ fn first_results_s(statistics: &Statistics) -> u64 {
     first.map_or(statistics.to_s, |span| span.start_s)
 }
 
-/// All that happened, over all clients in `statistics`, and over all rules unless one is asked for.
+/// All that happened, over all rules and clients in `statistics`.
 #[must_use]
-pub fn total(statistics: &Statistics, rule: Option<&str>) -> Sums {
+pub fn total(statistics: &Statistics) -> Sums {
     let mut total = Sums::default();
-    for Whole { rule: name, sums, .. } in &statistics.wholes {
-        if rule.is_none_or(|rule| name == rule) {
-            total.join(sums);
-        }
+    for Whole { sums, .. } in &statistics.wholes {
+        total.join(sums);
     }
     total
 }
@@ -181,11 +174,7 @@ pub(super) mod tests {
 
     #[test]
     fn missing_spans_are_zero_and_rules_add_up() {
-        let points = points(
-            &statistics(10, 15, &[(1_010, 2), (1_010, 3), (1_890, 1)]),
-            &(0..u64::MAX),
-            None,
-        );
+        let points = points(&statistics(10, 15, &[(1_010, 2), (1_010, 3), (1_890, 1)]));
         assert_eq!((points.step_s, points.sums.len()), (10, 90));
         let conflicts: Vec<_> = points.sums.iter().map(|sums| sums.conflicts).collect();
         assert_eq!((conflicts[0], conflicts[1], conflicts[89]), (0, 5, 1));
@@ -194,56 +183,17 @@ pub(super) mod tests {
 
     #[test]
     fn long_windows_have_no_more_points_than_can_be_seen() {
-        let hour = points(
-            &statistics(10, 60, &[(1_000, 1), (1_020, 1), (1_030, 1)]),
-            &(0..u64::MAX),
-            None,
-        );
+        let hour = points(&statistics(10, 60, &[(1_000, 1), (1_020, 1), (1_030, 1)]));
         assert_eq!((hour.step_s, hour.sums.len()), (30, 120));
         assert_eq!((hour.sums[0].conflicts, hour.sums[1].conflicts), (2, 1));
-        let day = points(&statistics(60, 1_440, &[]), &(0..u64::MAX), None);
+        let day = points(&statistics(60, 1_440, &[]));
         assert_eq!((day.step_s, day.sums.len()), (720, 120));
     }
 
     #[test]
-    fn a_part_of_the_window_has_finer_points() {
-        let day = statistics(60, 1_440, &[(1_600, 1), (4_600, 2), (8_200, 4)]);
-        let part = points(&day, &(4_610..8_200), None);
-        assert_eq!((part.from_s, part.step_s, part.sums.len()), (4_600, 60, 60));
-        assert_eq!(part.sums.iter().map(|sums| sums.conflicts).sum::<u64>(), 2);
-        // Links may ask for any time.
-        for (from, to) in [(0, 10), (u64::MAX, u64::MAX), (8_200, 4_600)] {
-            assert!(points(&day, &Range { start: from, end: to }, None).sums.is_empty());
-        }
-    }
-
-    #[test]
     fn a_span_outside_of_the_window_is_left_out() {
-        let points = points(&statistics(10, 15, &[(10, 7), (5_000, 7)]), &(0..u64::MAX), None);
+        let points = points(&statistics(10, 15, &[(10, 7), (5_000, 7)]));
         assert!(points.sums.iter().all(|sums| sums.conflicts == 0));
-    }
-
-    #[test]
-    fn points_and_totals_can_be_limited_to_a_rule() {
-        let mut statistics = statistics(10, 15, &[(1_000, 2)]);
-        let whole = |rule: &str, state_failures| Whole {
-            rule: rule.to_owned(),
-            client: String::new(),
-            sums: Sums { state_failures, ..Sums::default() },
-            requests: 0,
-            conflict_rate: 0.0,
-            replay_rate: 0.0,
-            claim_p50_ms: None,
-            claim_p99_ms: None,
-        };
-        statistics.wholes = vec![whole("", 5), whole("payments", 0)];
-        let of = |rule| {
-            (
-                points(&statistics, &(0..u64::MAX), rule).sums[0].conflicts,
-                total(&statistics, rule).state_failures,
-            )
-        };
-        assert_eq!((of(None), of(Some("payments")), of(Some("other"))), ((2, 5), (2, 0), (0, 0)));
     }
 
     #[test]
@@ -278,7 +228,7 @@ pub(super) mod tests {
             ever,
             now_us: 0,
         };
-        let shown = points(&statistics, &(0..180), None).sums;
+        let shown = points(&statistics).sums;
         assert_eq!([0, 2].map(|at| shown[at].outcomes().numbers()), [[0, 0, 0, 0, 1, 3], [0; 6]]);
     }
 

@@ -28,6 +28,7 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
         subject: arguments.subject.clone(),
         from: arguments.days.first(),
         to: arguments.days.to.clone(),
+        bulk_change: None,
         grouped: None,
         before: arguments.before,
         limit: arguments.limit,

@@ -44,8 +44,8 @@ pub(crate) fn run(
     clients.retain(|whole| whole.sums.rejected() + whole.sums.state_failures > 0);
     clients.sort_by_key(|whole| Reverse(whole.sums.rejected()));
 
-    let ConflictList { keys, is_cut } =
-        client.get::<ConflictList>("/conflicts", &ConflictQuery { minutes: Some(minutes) })?.body;
+    let query = ConflictQuery { minutes: Some(minutes), ..ConflictQuery::default() };
+    let ConflictList { keys, is_cut } = client.get::<ConflictList>("/conflicts", &query)?.body;
     if is_cut {
         print_aside(CUT);
     }

@@ -52,9 +52,9 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
         by: Some(arguments.by),
         // Only the JSON output has the sums for each span of time.
         spans: Some(arguments.watched.server.json),
-        spans_from_s: None,
         rule: arguments.rule.clone(),
         client: arguments.client.clone(),
+        ..StatisticsQuery::default()
     };
 
     let client = Client::new(&arguments.watched.server)?;
@@ -74,7 +74,7 @@ fn print_statistics(statistics: &Statistics, by: By, minutes: u64) {
     let unnamed = if by == By::Total { ALL } else { NO_RULE };
     let table = outcome_table(&statistics.wholes, unnamed);
     print_period(minutes);
-    table.print(&format!("No requests in the last {minutes} minutes.\n"));
+    table.print(&format!("No requests in the last {}.\n", many(minutes, "minute")));
 
     let errors: u64 = error_rows(&statistics.wholes).iter().map(|row| row.count).sum();
     if errors > 0 {

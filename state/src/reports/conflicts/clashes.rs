@@ -7,11 +7,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::time::{SECOND_US, StoreTime};
 use serde::{Deserialize, Serialize};
 
+use super::bursts::{Burst, Bursts};
 use crate::statistics::Width;
 use crate::tables::buffered::Mergeable;
 
@@ -35,6 +37,9 @@ pub struct Clash {
     pub client: String,
     /// The label of the last rejected request. Empty if it reused the key of a different request.
     pub label: String,
+    /// The label of the last rejected request, if it reused the key of a different request.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub rejected_label: String,
     /// How often another request with the key was running.
     pub conflicts: u64,
     /// How often a request was rejected because it reused the key of a different request.
@@ -43,6 +48,17 @@ pub struct Clash {
     pub duplicates: u64,
     /// When the key was last rejected, in µs.
     pub last_at_us: u64,
+    /// When the conflicts and mismatches were.
+    #[serde(skip_serializing_if = "Bursts::is_empty")]
+    pub bursts: Bursts,
+}
+
+impl Clash {
+    /// The conflicts and mismatches that may be within `range`, which is in s.
+    #[must_use]
+    pub fn rejections_during(&self, range: &Range<u64>) -> Option<Burst> {
+        self.bursts.during(range, self.conflicts + self.mismatches, self.last_at_us)
+    }
 }
 
 /// The keys that were rejected recently, by identity.
@@ -61,6 +77,7 @@ impl Clashes {
             clash.mismatches += earlier.mismatches;
             clash.duplicates += earlier.duplicates;
             clash.last_at_us = clash.last_at_us.max(earlier.last_at_us);
+            clash.bursts.add(&earlier.bursts);
         }
         self.0.insert(identity, clash);
 

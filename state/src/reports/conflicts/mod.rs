@@ -6,12 +6,14 @@
 //! whose request may have run twice.
 
 mod blocked;
+mod bursts;
 mod clashes;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::time::StoreTime;
 
 pub use blocked::Blocked;
+pub use bursts::{Burst, Bursts};
 pub use clashes::{CLASHES_MAX, Clash};
 
 use crate::allowances::{Allowances, Share};
@@ -100,18 +102,24 @@ impl Conflicts {
         }
 
         if is_mismatch || what == Statistic::Conflicts {
-            // Omit the label of a request that reused the key: it would name an operation that
-            // never ran.
-            let label = if is_mismatch { String::new() } else { who.label.clone() };
+            // The label of a request that reused the key names an operation that never ran, so it
+            // must not pass for the key's label.
+            let (label, rejected_label) = if is_mismatch {
+                (String::new(), who.label.clone())
+            } else {
+                (who.label.clone(), String::new())
+            };
             let clash = Clash {
                 namespace: who.namespace.clone(),
                 rule: who.rule.clone(),
                 client: who.client.clone(),
                 label,
+                rejected_label,
                 conflicts: u64::from(!is_mismatch),
                 mismatches: u64::from(is_mismatch),
                 duplicates: 0,
                 last_at_us: now.0,
+                bursts: Bursts::one(now.0),
             };
             self.clashes.add(ONLY_LIST, now, |clashes| clashes.add(who.identity, clash));
         }

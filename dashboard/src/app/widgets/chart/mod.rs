@@ -3,7 +3,7 @@
 mod drawing;
 mod recent;
 
-use latchkey_api::statistics::{By, StatisticsQuery};
+use latchkey_api::statistics::{By, StatisticsQuery, span_s};
 use leptos::prelude::*;
 
 use super::live::live;
@@ -13,13 +13,13 @@ use crate::app::browser::location::href;
 use crate::logic::chart::{Chart, ChartQuery, DAY, Unit, WINDOWS, table};
 use crate::logic::filters::{read, write};
 use crate::logic::route::{Link, Route};
-use crate::logic::{time, words};
+use crate::logic::{address, time, words};
 use drawing::Drawing;
 pub(crate) use recent::Recent;
 
 /// The time window, rule and client that the page's URL asks for.
 pub(crate) fn query(app: App) -> ChartQuery {
-    app.location.with(|location| read(&location.query))
+    app.location.with(|location| read(&address::parameters(location).valid))
 }
 
 /// The window to load, in minutes.
@@ -27,11 +27,15 @@ pub(crate) fn minutes(app: App) -> u64 {
     query(app).window(app.store_now() / 1_000_000)
 }
 
-/// What to ask the server for: sums of the rule and client in the address.
+/// What to ask the server for: sums of the rule, client and time in the address.
 pub(crate) fn statistics_query(app: App) -> StatisticsQuery {
-    let ChartQuery { rule, client, .. } = query(app);
+    let now_s = app.store_now() / 1_000_000;
+    let query = query(app);
+    let ChartQuery { rule, client, from, to, .. } = query.rounded(now_s);
     StatisticsQuery {
-        minutes: Some(minutes(app)),
+        minutes: Some(query.window(now_s)),
+        from_s: from,
+        to_s: to,
         by: Some(By::Total),
         rule,
         client,
@@ -43,10 +47,7 @@ pub(crate) fn statistics_query(app: App) -> StatisticsQuery {
 pub(crate) fn address(app: App, link: &Link) -> String {
     match link {
         Link::Fixed(route, fixed) => href(route, fixed),
-        Link::Window(route) => {
-            let window = ChartQuery { minutes: query(app).minutes, ..ChartQuery::default() };
-            href(route, &write(&window))
-        }
+        Link::Window(route) => href(route, &write(&query(app))),
     }
 }
 
@@ -68,37 +69,78 @@ pub(crate) fn WindowChoices(
 
     view! {
         <div class="ranges" role="group" aria-label="Window">{links.collect_view()}</div>
-        {live(move || active_filters(app, &route))}
+        <ActiveFilters app route />
     }
 }
 
-/// The rule, client and time that the charts are limited to, and a link that shows everything.
-fn active_filters(app: App, route: &Route) -> Option<AnyView> {
-    let is_gone = query(app).is_gone(app.store_now() / 1_000_000);
-    let ChartQuery { minutes, rule, client, from, to } = query(app);
-    let with_day = self::minutes(app) > DAY;
+/// The rule, client and time that the page is limited to, and a link that shows everything.
+#[component]
+pub(crate) fn ActiveFilters(
+    app: App,
+    /// The page that the link leads to.
+    route: Route,
+) -> impl IntoView {
+    // These follow the clock. With memos, the link is not redrawn each second, and keeps the focus.
+    let name = Memo::new(move |_| filter_name(app));
+    let note = Memo::new(move |_| precision_note(app));
+
+    let line = move || {
+        let name = name.get();
+        let all = ChartQuery { minutes: query(app).minutes, ..ChartQuery::default() };
+        let all = href(&route, &write(&all));
+        (!name.is_empty()).then(|| {
+            view! { <p id="shown">"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }
+        })
+    };
+    let note = move || note.get().map(|text| view! { <p id="precision" class="faint">{text}</p> });
+    view! { {live(line)}{live(note)} }
+}
+
+/// Such as `payments, carol, 07:53:00 to 07:56:00`. Empty without filters.
+fn filter_name(app: App) -> String {
+    let now_s = app.store_now() / 1_000_000;
+    let query = query(app);
+    let with_day = query.window(now_s) >= DAY;
+    let ChartQuery { rule, client, from, to, .. } = query.rounded(now_s);
 
     let time = match (from, to) {
-        _ if is_gone => Some("no data (older than 30 days)".to_owned()),
+        _ if query.is_gone(now_s) => Some("no data (older than 30 days)".to_owned()),
         (Some(from), Some(to)) => {
             Some(format!("{} to {}", local_time(from, with_day), local_time(to, with_day)))
         }
-        _ => None,
+        (Some(from), None) => Some(format!("since {}", local_time(from, with_day))),
+        (None, Some(to)) => Some(format!("until {}", local_time(to, with_day))),
+        (None, None) => None,
     };
-    let client = client.map(|client| words::client(&client).to_owned());
-    let name = [rule, client, time].into_iter().flatten().collect::<Vec<_>>().join(", ");
-    if name.is_empty() {
-        return None;
-    }
+    let rule = rule.map(|rule| words::rule(&rule).to_owned());
+    let client = client.map(|client| words::counted_client(&client).to_owned());
+    [rule, client, time].into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
 
-    let all = href(route, &write(&ChartQuery { minutes, ..ChartQuery::default() }));
-    Some(
-        view! { <p>"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }.into_any(),
-    )
+/// Says where the counts are coarser than the filter.
+fn precision_note(app: App) -> Option<String> {
+    let now_s = app.store_now() / 1_000_000;
+    let query = query(app);
+    let minutes = query.window(now_s);
+
+    let mut sentences = Vec::new();
+    if query.rounded(now_s) != query {
+        let span = time::span(span_s(minutes) * 1_000_000);
+        sentences.push(format!("This window counts per {span}, so the time is rounded."));
+    }
+    if minutes > DAY {
+        sentences.push(
+            "Counts older than a day name only 100 clients per hour, and can lack the last 30 s \
+             of a server that crashed."
+                .to_owned(),
+        );
+    }
+    (!sentences.is_empty()).then(|| sentences.join(" "))
 }
 
 fn local_time(at_s: u64, with_day: bool) -> String {
-    let local_s = dom::to_local(at_s);
+    // An address can have any number, but the browser's dates end some day.
+    let local_s = dom::to_local(at_s.min(u32::MAX.into()));
     let clock = time::clock(local_s);
     if with_day { format!("{} {clock}", time::day(local_s)) } else { clock }
 }
