@@ -36,6 +36,7 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::http::slots::Slots;
 use crate::keys::operations;
 use crate::{Admin, audit};
+use plan::approvals::note_approvals;
 use plan::doubts::drop_doubted_changes;
 
 mod file;
@@ -117,6 +118,7 @@ async fn planned<T: Send + 'static>(
         .map_err(upload::rejected)?;
 
     drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
+    note_approvals(admin, &actor, &mut plan).await?;
     let finishing = tokio::task::spawn_blocking(move || (finish(plan), turn, lane));
     let failed = |_| ApiError::new(Code::Internal, "The plan failed. Nothing was changed.");
     finishing.await.map_err(failed)

@@ -148,7 +148,7 @@ pub struct SettlementPreview {
     pub notes: Vec<String>,
     /// The response of the first paid line.
     pub sample: Option<String>,
-    /// How many keys would change.
+    /// How many keys would change, or get a proposal under `second_person`.
     pub changes: usize,
     /// The hosts and paths of these keys.
     #[serde(default)]
@@ -200,7 +200,10 @@ pub struct SettlementRow {
     /// What would happen.
     #[cfg_attr(feature = "openapi", schema(value_type = RowAction))]
     pub action: Open<RowAction>,
-    /// What speaks against a change, or why there is none, and what you can do.
+    /// Whether the action would only be proposed, because the key's rule has `second_person`.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_proposal: bool,
+    /// What speaks against a change, why there is none, or who approves it, and what you can do.
     pub doubt: String,
 }
 
@@ -246,6 +249,9 @@ pub struct ActionCount {
     pub action: Open<RowAction>,
     /// The number of rows, at least 1.
     pub rows: usize,
+    /// In how many of these rows the action would only be proposed.
+    #[serde(default)]
+    pub proposals: usize,
 }
 
 /// A choice without which some keys do not change.
@@ -356,6 +362,24 @@ pub struct Settlement {
 pub struct SettlementList {
     /// Newest first.
     pub settlements: Vec<Settlement>,
+}
+
+impl SettlementPreview {
+    /// How many of `changes` would wait for a second operator.
+    #[must_use]
+    pub fn proposals(&self) -> usize {
+        self.actions.iter().map(|count| count.proposals).sum()
+    }
+}
+
+/// The name that people see for `action`: `Release`, or `Propose release`.
+#[must_use]
+pub fn action_label(action: Open<RowAction>, is_proposal: bool) -> &'static str {
+    match action.known() {
+        Some(RowAction::Release) if is_proposal => "Propose release",
+        Some(RowAction::Resolve) if is_proposal => "Propose resolve",
+        _ => action.text(RowAction::label),
+    }
 }
 
 impl RowAction {

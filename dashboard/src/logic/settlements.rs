@@ -7,7 +7,7 @@ use latchkey_api::settlements::{
     SettlementState,
 };
 
-use super::words::Tone;
+use super::words::{Tone, keys, many};
 
 /// A step of settling a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -206,6 +206,18 @@ pub fn action_words(action: Open<RowAction>) -> ActionWords {
         RowAction::NoChange => ("no_change", Tone::Calm, "These lines decide nothing."),
     };
     ActionWords { id, tone, consequence }
+}
+
+/// The text of the button that starts a settlement. `proposals` of its `changes` need a second
+/// operator.
+#[must_use]
+pub fn start_label(changes: usize, proposals: usize) -> String {
+    let proposed = many(proposals as u64, "change");
+    match (changes.saturating_sub(proposals), proposals) {
+        (settled, 0) => format!("Settle {}", keys(settled)),
+        (0, _) => format!("Propose {proposed}"),
+        (settled, _) => format!("Settle {}, propose {proposed}", keys(settled)),
+    }
 }
 
 /// The name for a file that is made from the file `name`: `export-result.csv` from `export.xlsx`.

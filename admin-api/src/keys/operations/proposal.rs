@@ -198,11 +198,24 @@ pub(super) async fn find(admin: &Admin, identity: Identity, record: &Record) -> 
     Ok(Lookup { stored_id, waiting: waiting(admin, stored, record).await? })
 }
 
-/// What is proposed for each of `keys` that needs a second person. The store gets one call.
+/// What lists say about each of `keys` that needs a second person.
 pub(crate) async fn of_keys(
     admin: &Admin,
     keys: &[&(Identity, Record)],
 ) -> ApiResult<HashMap<Identity, Proposed>> {
+    let keys: Vec<_> = keys.iter().map(|(identity, record)| (*identity, record)).collect();
+    let mut proposed = HashMap::new();
+    for (identity, waiting) in read_all(admin, &keys).await? {
+        proposed.insert(identity, Proposed::of(waiting.as_ref()));
+    }
+    Ok(proposed)
+}
+
+/// What is proposed for each of `keys` that needs a second person. The store gets one call.
+pub(crate) async fn read_all(
+    admin: &Admin,
+    keys: &[(Identity, &Record)],
+) -> ApiResult<HashMap<Identity, Option<Proposal>>> {
     let mut proposed = HashMap::new();
     let mut keys = keys.to_vec();
     keys.retain(|(_, record)| record.terms.second_person);
@@ -222,7 +235,7 @@ pub(crate) async fn of_keys(
             Ok(None) => None,
             Err(_) => continue,
         };
-        proposed.insert(*identity, Proposed::of(proposal.as_ref()));
+        proposed.insert(identity, proposal);
     }
     Ok(proposed)
 }

@@ -9,6 +9,7 @@
 //! A key is *open* while it has no final result, and *stuck* if it also waits for an operator. A
 //! line's *ruling* says what the line does and why.
 
+pub(super) mod approvals;
 mod beginning;
 pub(super) mod doubts;
 mod entry;

@@ -10,8 +10,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use data_encoding::BASE64;
 use latchkey_api::keys::requests::{RequestCount, count_requests};
 use latchkey_api::settlements::{MatchBy, SettleChoices, SettlementPreview, TypeColumn};
+use latchkey_api::text::many;
 use sha2::{Digest as _, Sha256};
 
+use super::approvals::Effect;
 use super::keys::OpenKey;
 use super::matching::Match;
 use super::response::Paid;
@@ -78,12 +80,13 @@ pub(crate) fn keep_seen(plan: &mut Plan, seen: &str) {
     }
 }
 
-/// A digest of a line's change: the key, its version, and what is recorded. `None` if the line
-/// changes no key.
+/// A digest of a line's change: the key, its version, what is recorded, and the proposal that waits
+/// for the key. `None` if the line changes no key.
 fn digest(plan: &Plan, ruling: &Ruling) -> Option<[u8; DIGEST_BYTES]> {
     let key = &plan.keys[ruling.changed_key()?];
     let change = serde_json::to_vec(&(key.identity.to_hex(), key.seen(), &ruling.paid)).ok()?;
-    Sha256::digest(change).first_chunk().copied()
+    let waiting_id = ruling.approval.as_ref().map_or("", |approval| &approval.waiting_id);
+    Sha256::new().chain_update(change).chain_update(waiting_id).finalize().first_chunk().copied()
 }
 
 /// A sentence for each verdict with its number of lines, and one about the stuck keys that the file
@@ -95,17 +98,54 @@ fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
 
     let mut summary = Vec::new();
     for (verdict, lines) in plan.tally().0 {
-        summary.push(if verdict == LineVerdict::ToResolve {
-            format!("{} paid: record {status} {with}.", count(lines))
+        let (meaning, change) = if verdict == LineVerdict::ToResolve {
+            ("paid", format!("record {status} {with}"))
         } else if verdict == LineVerdict::ToRelease {
-            format!("{} not paid: release.", count(lines))
+            ("not paid", "release".to_owned())
         } else {
-            verdict.sentence(lines)
-        });
+            summary.push(verdict.sentence(lines));
+            continue;
+        };
+
+        let with_verdict = plan.rulings.iter().filter(|ruling| ruling.verdict == verdict);
+        let proposed = with_verdict.filter(|ruling| ruling.is_proposal()).count();
+        if lines > proposed {
+            summary.push(format!("{} {meaning}: {change}.", count(lines - proposed)));
+        }
+        if proposed > 0 {
+            summary.push(format!("{} {meaning}: propose to {change}.", count(proposed)));
+        }
     }
 
+    summary.extend(approval_sentences(plan));
     summary.extend(unmatched_keys_sentence(plan, keys_without_line));
     summary
+}
+
+/// Says how many keys would wait for a second operator, and what happens to the proposals that wait
+/// now.
+fn approval_sentences(plan: &Plan) -> Vec<String> {
+    let (mut proposed, mut replaced, mut approved) = (0, 0, 0);
+    for approval in plan.rulings.iter().filter_map(|ruling| ruling.approval.as_ref()) {
+        match approval.effect {
+            Effect::Proposes => proposed += 1,
+            Effect::Replaces { .. } => replaced += 1,
+            Effect::Approves { .. } => approved += 1,
+        }
+    }
+
+    let mut sentences = Vec::new();
+    if proposed + replaced > 0 {
+        let keys = many(proposed + replaced, "key");
+        sentences.push(format!("{keys} will not change until a second operator approves."));
+    }
+    if replaced > 0 {
+        sentences.push(format!("You replace {}.", many(replaced, "different proposal")));
+    }
+    if approved > 0 {
+        sentences.push(format!("You approve {}.", many(approved, "proposal")));
+    }
+    sentences
 }
 
 /// Says why no line has a stuck key, or else how many stuck keys have no line.
@@ -124,9 +164,8 @@ fn unmatched_keys_sentence(plan: &Plan, keys_without_line: usize) -> Option<Stri
     }
     if plan.matches.mentioned.is_empty() {
         return Some(format!(
-            "No line matches any of the {} stuck keys. Check the column, and whether it has labels \
-             or keys.",
-            count(keys_without_line)
+            "No line matches the {}. Check the column, and whether it has labels or keys.",
+            many(keys_without_line as u64, "stuck key")
         ));
     }
 

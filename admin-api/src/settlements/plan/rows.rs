@@ -8,6 +8,7 @@ use latchkey_api::settlements::{ActionCount, PREVIEW_ROWS_MAX, RowAction, RowKey
 use latchkey_core::time::StoreTime;
 
 use super::Plan;
+use super::approvals::Approval;
 use super::keys::OpenKey;
 use super::verdict::LineVerdict;
 use crate::settlements::file::BYTE_ORDER_MARK;
@@ -84,14 +85,14 @@ impl<'a> Rows<'a> {
 
     /// How many rows for a screen have each action, including those beyond the limit.
     pub(super) fn actions(&self) -> Vec<ActionCount> {
-        let mut counts = BTreeMap::<RowAction, usize>::new();
+        let mut counts = BTreeMap::new();
         for pending in self.for_screen() {
-            *counts.entry(pending.action).or_default() += 1;
+            let empty = ActionCount { action: pending.action.into(), rows: 0, proposals: 0 };
+            let count = counts.entry(pending.action).or_insert(empty);
+            count.rows += 1;
+            count.proposals += usize::from(self.is_proposal(pending));
         }
-        counts
-            .into_iter()
-            .map(|(action, rows)| ActionCount { action: action.into(), rows })
-            .collect()
+        counts.into_values().collect()
     }
 
     /// All rows, with the separator of the operator's own file.
@@ -126,6 +127,11 @@ impl<'a> Rows<'a> {
         self.rows.iter().filter(|pending| !pending.is_about_no_stuck_key)
     }
 
+    fn is_proposal(&self, pending: &PendingRow) -> bool {
+        let Source::Line(line) = pending.source else { return false };
+        self.plan.rulings[line].is_proposal()
+    }
+
     fn row(&self, pending: &PendingRow) -> SettlementRow {
         let plan = self.plan;
         match pending.source {
@@ -145,7 +151,11 @@ impl<'a> Rows<'a> {
                         .unwrap_or_default(),
                     key: key.map(row_key),
                     action: pending.action.into(),
-                    doubt: ruling.detail.clone(),
+                    is_proposal: ruling.is_proposal(),
+                    doubt: ruling
+                        .approval
+                        .as_ref()
+                        .map_or_else(|| ruling.detail.clone(), Approval::sentence),
                 }
             }
             Source::KeyWithoutLine { key, .. } => SettlementRow {
@@ -155,6 +165,7 @@ impl<'a> Rows<'a> {
                 line_time: String::new(),
                 key: Some(row_key(&plan.keys[key])),
                 action: pending.action.into(),
+                is_proposal: false,
                 doubt: plan.matches.blocked.get(&key).cloned().unwrap_or_default(),
             },
         }

@@ -3,6 +3,7 @@
 
 use latchkey_core::doubt::Evidence;
 
+use super::approvals::Approval;
 use super::response::Paid;
 use super::verdict::LineVerdict;
 
@@ -16,11 +17,25 @@ pub(crate) struct Ruling {
     pub(crate) paid: Option<Paid>,
     /// What a change rests on.
     pub(crate) evidence: Option<Evidence>,
+    /// Only for a change that needs two operators.
+    pub(crate) approval: Option<Approval>,
 }
 
 impl Ruling {
     pub(crate) fn new(verdict: LineVerdict, detail: impl Into<String>) -> Self {
-        Self { verdict, detail: detail.into(), key: None, paid: None, evidence: None }
+        Self {
+            verdict,
+            detail: detail.into(),
+            key: None,
+            paid: None,
+            evidence: None,
+            approval: None,
+        }
+    }
+
+    /// Whether the line only proposes its change.
+    pub(super) fn is_proposal(&self) -> bool {
+        self.approval.as_ref().is_some_and(Approval::is_proposal)
     }
 
     /// The index of the key that the line resolves or releases.

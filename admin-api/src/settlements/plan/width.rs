@@ -55,9 +55,9 @@ impl Widths {
 
     pub(super) fn complaint(&self, line: &Line) -> String {
         format!(
-            "The line has {} cells, but the header has {}. Complete the line, or put cells that \
+            "The line has {}, but the header has {}. Complete the line, or put cells that \
              contain the separator in quotes.",
-            line.cells.len(),
+            latchkey_api::text::many(line.cells.len() as u64, "cell"),
             self.named
         )
     }

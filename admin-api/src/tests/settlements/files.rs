@@ -74,7 +74,7 @@ async fn a_damaged_line_names_its_cause_and_does_not_stop_the_others() {
         ("7012.0,paid,1,Li", "A spreadsheet may have changed the cell"),
         ("\u{ff17}012,paid,1,Li", "A spreadsheet may have changed the cell"),
         ("7012,paid,12,50,Li", "has 5 cells, but the header has 4"),
-        ("7012", "has 1 cells"),
+        ("7012", "has 1 cell,"),
         ("7012,paid,1.234,Li", "can mean 1.234 or 1234"),
         ("7012,paid,12 EUR,Li", "is not a number"),
         ("7012,paid,1,1.23457E+15", "rounded a long number"),

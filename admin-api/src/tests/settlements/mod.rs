@@ -311,6 +311,47 @@ async fn a_file_needs_a_second_operator_if_the_rule_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_preview_says_whether_a_line_proposes_replaces_or_approves() {
+    let anna = World::start().await;
+    let ben = super::keys::approvals::hold(&anna, "order-1").await;
+    let file = "order;status\n1;paid\n";
+    for (user, body, says, wanted) in [
+        (&anna, "1", "1 key will not change until a second operator approves.", "held"),
+        (&anna, "1", "A second operator must approve.", "held"),
+        (&ben, "2", "Replaces a different proposal of anna.", "held"),
+        (&anna, "2", "Approves the proposal of ben.", "completed"),
+    ] {
+        anna.clock.advance(1);
+        let shown = preview(user, file, &choices(body)).await;
+        assert!(shown.to_string().contains(says), "{shown}");
+        assert_eq!(shown["rows"][0]["is_proposal"] == true, wanted == "held", "{shown}");
+        assert_eq!(shown["actions"][0]["proposals"] == 1, wanted == "held", "{shown}");
+
+        start(user, file, &shown).await;
+        finish(user).await;
+        assert_eq!(state(user, "order-1").await, wanted);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_line_that_was_shown_as_a_proposal_approves_none() {
+    let anna = World::start().await;
+    let ben = super::keys::approvals::hold(&anna, "order-1").await;
+    let file = "order;status\n1;paid\n";
+    let shown_to_anna = preview(&anna, file, &choices("{}")).await;
+    let shown_to_ben = preview(&ben, file, &choices("{}")).await;
+
+    // Ben starts before Anna's settlement has stored her proposal, and again after that.
+    start(&anna, file, &shown_to_anna).await;
+    anna.clock.advance(1);
+    let path = start(&ben, file, &shown_to_ben).await;
+    finish(&ben).await;
+    assert!(result(&ben, &path).await.contains("proposal has changed"));
+    ben.post("/settlements", &start_of(file, &shown_to_ben)).await.check(422, "unprocessable");
+    assert_eq!(state(&anna, "order-1").await, "held");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_file_settles_only_the_namespaces_of_its_operator() {
     let (world, file) = (held([1]).await, "order;status\n1;paid\n");
     let rights = crate::Rights::everywhere(latchkey_api::access::Role::Operator, false);

@@ -10,8 +10,7 @@ use crate::app::widgets::fields::ReasonField;
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::Notice;
 use crate::app::widgets::requests::request_list;
-use crate::logic::settlements::{Step, advice, further_notes};
-use crate::logic::words;
+use crate::logic::settlements::{Step, advice, further_notes, start_label};
 use crate::logic::words::Tone;
 
 /// The table of changes, and the button that makes them.
@@ -20,6 +19,9 @@ pub(super) fn ConfirmStep(draft: Draft) -> impl IntoView {
     let preview = Memo::new(move |_| draft.current());
     let changes = Memo::new(move |_| {
         preview.with(|preview| preview.as_ref().map_or(0, |preview| preview.changes))
+    });
+    let proposals = Memo::new(move |_| {
+        preview.with(|preview| preview.as_ref().map_or(0, SettlementPreview::proposals))
     });
     let is_disabled = move || {
         draft.busy.get()
@@ -56,7 +58,7 @@ pub(super) fn ConfirmStep(draft: Draft) -> impl IntoView {
                     "Download table"
                 </button>
                 <button type="submit" class="primary" disabled=is_disabled>
-                    {live(move || format!("Settle {}", words::keys(changes.get())))}
+                    {live(move || start_label(changes.get(), proposals.get()))}
                 </button>
             </div>
         </form>

@@ -13,6 +13,7 @@ use web_sys::HtmlInputElement;
 
 use crate::app::App;
 use crate::app::browser::poll::Poll;
+use crate::app::browser::send_once::send_once;
 use crate::app::browser::{dom, fetch};
 use crate::app::keys::actions::Supplied;
 use crate::app::widgets::live::live;
@@ -42,6 +43,8 @@ pub(super) struct Draft {
     previewing: StoredValue<Option<Previewing>>,
     pub(super) busy: RwSignal<bool>,
     error: RwSignal<Option<DraftError>>,
+    /// The id of the settlement that you have just started, until its card is in view.
+    pub(super) started: RwSignal<Option<String>>,
 }
 
 /// A file from your computer.
@@ -85,6 +88,7 @@ impl Draft {
             previewing: StoredValue::new(None),
             busy: RwSignal::new(false),
             error: RwSignal::new(None),
+            started: RwSignal::new(None),
         }
     }
 
@@ -233,19 +237,22 @@ impl Draft {
         let ChosenFile { name, base64, .. } = self.file.get_value();
 
         let reason = self.reason.get_untracked();
-        self.busy.set(true);
-        leptos::task::spawn_local(async move {
+        send_once(self.busy, async move {
             let body = StartSettlement { name, file: base64, choices, seen, reason };
             let response = fetch::upload::<Settlement>("/settlements", &body).await;
-            self.busy.set(false);
             // If the response was lost, the list shows whether it has started.
             self.poll.refresh();
 
-            if let Err(failure) = response {
-                self.app.check_session(&failure);
-                return self.error.set(Some(DraftError::Start(failure)));
+            match response {
+                Ok(settlement) => {
+                    self.started.set(Some(settlement.id));
+                    self.reset_after_start();
+                }
+                Err(failure) => {
+                    self.app.check_session(&failure);
+                    self.error.set(Some(DraftError::Start(failure)));
+                }
             }
-            self.reset_after_start();
         });
     }
 
@@ -261,7 +268,6 @@ impl Draft {
         if let Some(input) = document().get_element_by_id("settle-file") {
             input.unchecked_into::<HtmlInputElement>().set_value("");
         }
-        dom::focus("settlements");
     }
 }
 

@@ -7,6 +7,7 @@ use leptos::prelude::*;
 
 use crate::app::App;
 use crate::app::browser::poll::{Poll, on_change};
+use crate::app::browser::send_once::send_once;
 use crate::app::browser::{dom, fetch};
 use crate::app::widgets::badges::Badge;
 use crate::app::widgets::confirm::{ConfirmButton, Confirming, Question, RequestBody};
@@ -24,6 +25,8 @@ pub(super) fn Settlements(
     confirming: Confirming,
     poll: Poll,
     data: Data<SettlementList>,
+    /// The id of the settlement that you have just started. Its card gets the focus.
+    started: RwSignal<Option<String>>,
 ) -> impl IntoView {
     follow_progress(confirming.app, poll, data);
 
@@ -32,9 +35,19 @@ pub(super) fn Settlements(
         from_files.map(|settlement| settlement.id).collect::<Vec<_>>()
     });
 
+    // The card is below the form, where it can be outside the window. The focus scrolls to it.
+    Effect::new(move |_| {
+        if let Some(id) = started.get()
+            && ids.with(|ids| ids.contains(&id))
+        {
+            started.set(None);
+            request_animation_frame(move || dom::focus(&card_id(&id)));
+        }
+    });
+
     view! {
         <div class="settle">
-            <h2 id="settlements" tabindex="-1">"Settlements"</h2>
+            <h2>"Settlements"</h2>
             <SettlementCards confirming poll data ids />
             <p class="faint" hidden=move || !ids.with(Vec::is_empty)>"None in the last 7 days."</p>
         </div>
@@ -75,6 +88,10 @@ fn refresh_if_running(poll: Poll, data: Data<SettlementList>) {
     }
 }
 
+fn card_id(settlement_id: &str) -> String {
+    format!("settlement-{settlement_id}")
+}
+
 fn all(data: Data<SettlementList>) -> Vec<Settlement> {
     data.get().map(|list| list.settlements).unwrap_or_default()
 }
@@ -103,9 +120,12 @@ fn SettlementCard(
 
     let result = format!("{}{PREFIX}/settlements/{id}/result", dom::base());
 
+    let element_id = card_id(&id);
+
+    let busy = RwSignal::new(false);
     let stop_or_continue = move |_| {
         let path = format!("/settlements/{id}/{}", if untrack(runs) { "stop" } else { "continue" });
-        leptos::task::spawn_local(async move {
+        send_once(busy, async move {
             last_failure.set(fetch::post::<Settlement>(&path, &()).await.err());
             poll.refresh();
         });
@@ -122,7 +142,7 @@ fn SettlementCard(
     let saved = derived_file_name(&name, "result");
 
     view! {
-        <div class="card settlement">
+        <div class="card settlement" id=element_id tabindex="-1">
             <div class="preview-key"><h3>{name}</h3>{live(badge)}</div>
             <p class="faint">
                 {live(move || current.get().actor)}", "<Ago app at_us=started_at_us />": "{reason}

@@ -59,7 +59,7 @@ pub(crate) fn SettlePage(app: App) -> impl IntoView {
             <div hidden=move || draft.step.get() != Step::Meaning>{live(meaning)}</div>
             {live(move || is_confirming.get().then(|| view! { <ConfirmStep draft /> }))}
         </div>
-        <PageContent poll><Settlements confirming poll data /></PageContent>
+        <PageContent poll><Settlements confirming poll data started=draft.started /></PageContent>
         <ConfirmDialog confirming poll />
     }
 }

@@ -8,7 +8,9 @@
 use std::ops::Range;
 
 use latchkey_api::Open;
-use latchkey_api::settlements::{ActionCount, RowAction, SettlementPreview, SettlementRow};
+use latchkey_api::settlements::{
+    ActionCount, RowAction, SettlementPreview, SettlementRow, action_label,
+};
 use leptos::prelude::*;
 
 use crate::app::browser::location::href;
@@ -27,16 +29,12 @@ const LINE_COLUMN: Range<usize> = 1..2;
 
 /// How many rows have each action, and what the action means.
 pub(super) fn counts(preview: &SettlementPreview) -> AnyView {
-    let item = |count: &ActionCount| {
-        let words = action_words(count.action);
-        view! {
-            <li data-action=words.id>
-                <strong>{time::count(count.rows as u64)}</strong>
-                <span>{badge(count.action)}</span>
-                <span class="faint">{words.consequence}</span>
-            </li>
+    let mut items = Vec::new();
+    for &ActionCount { action, rows, proposals } in &preview.actions {
+        for (rows, is_proposal) in [(rows.saturating_sub(proposals), false), (proposals, true)] {
+            items.extend((rows > 0).then(|| count_item(action, is_proposal, rows)));
         }
-    };
+    }
 
     // The summary says why: no keys are stuck, or the column is wrong.
     let no_match = (!has_match(preview)).then(|| {
@@ -45,7 +43,24 @@ pub(super) fn counts(preview: &SettlementPreview) -> AnyView {
     });
     view! {
         {no_match}
-        <ul class="action-counts">{preview.actions.iter().map(item).collect_view()}</ul>
+        <ul class="action-counts">{items}</ul>
+    }
+    .into_any()
+}
+
+fn count_item(action: Open<RowAction>, is_proposal: bool, rows: usize) -> AnyView {
+    let words = action_words(action);
+    let consequence = if is_proposal {
+        "Nothing changes until a second operator settles the same file, or approves each key."
+    } else {
+        words.consequence
+    };
+    view! {
+        <li data-action=words.id>
+            <strong>{time::count(rows as u64)}</strong>
+            <span>{badge(action, is_proposal)}</span>
+            <span class="faint">{consequence}</span>
+        </li>
     }
     .into_any()
 }
@@ -77,14 +92,14 @@ pub(super) fn table(preview: &SettlementPreview) -> Option<AnyView> {
 
 /// The badge of an action. `Open` allows for actions of a newer server, which this build does not
 /// know. Those get the icon of `Check`.
-fn badge(action: Open<RowAction>) -> AnyView {
-    let tone = action_words(action).tone;
+fn badge(action: Open<RowAction>, is_proposal: bool) -> AnyView {
+    let tone = if is_proposal { Tone::Warn } else { action_words(action).tone };
     let shape = match action.known().unwrap_or(RowAction::Check) {
         RowAction::Release => icons::AGAIN,
         RowAction::NotInFile | RowAction::NoChange => icons::PAUSE,
         RowAction::PaidTwice | RowAction::Check | RowAction::Resolve => icons::of_tone(tone),
     };
-    view! { <Badge text=action.text(RowAction::label) tone icon=shape /> }.into_any()
+    view! { <Badge text=action_label(action, is_proposal) tone icon=shape /> }.into_any()
 }
 
 /// One row. Its last cell has the action, and below it `row.doubt`: the server's sentence on what
@@ -116,7 +131,10 @@ fn row(row: &SettlementRow) -> AnyView {
             {cell("Client", key.map(|key| words::client(&key.client).to_owned()))}
             {cell("Rule", key.map(|key| key.rule.clone()))}
             {cell("Request sent", key.map(|key| date_and_time(key.requested_at_us)))}
-            <td class="row-action">{badge(row.action)}<p>{with_local_times(&row.doubt)}</p></td>
+            <td class="row-action">
+                {badge(row.action, row.is_proposal)}
+                <p>{with_local_times(&row.doubt)}</p>
+            </td>
         </tr>
     }
     .into_any()

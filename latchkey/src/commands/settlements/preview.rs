@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use latchkey_api::keys::requests::listing;
 use latchkey_api::settlements::{
-    ALL_LINES, EXPORTED_NOW, MatchBy, MissingChoice, RowAction, SettleChoices, SettlementPreview,
+    ALL_LINES, EXPORTED_NOW, MatchBy, MissingChoice, SettleChoices, SettlementPreview, action_label,
 };
 
 use crate::commands::shared::table::Table;
@@ -126,7 +126,7 @@ fn table(preview: &SettlementPreview) -> String {
             key.map(|key| key.client.clone()).unwrap_or_default(),
             key.map(|key| key.rule.clone()).unwrap_or_default(),
             key.map(|key| text::time(key.requested_at_us)).unwrap_or_default(),
-            row.action.text(RowAction::label).to_owned(),
+            action_label(row.action, row.is_proposal).to_owned(),
             row.doubt.clone(),
         ]);
     }

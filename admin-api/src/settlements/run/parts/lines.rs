@@ -60,7 +60,7 @@ pub(crate) struct Step {
     pub(crate) identity: String,
     /// The key's version at that time. The step is skipped if the key has changed since.
     pub(crate) seen: SeenKey,
-    /// The id of a selected key's proposal at that time. The step is skipped if that has changed.
+    /// The id of the key's proposal at that time. The step is skipped if that has changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) proposal: Option<String>,
     /// The response that resolves the key. Without it and without `keep_days`, the key is released.
@@ -108,7 +108,7 @@ pub(crate) fn split(plan: Plan) -> Vec<Part> {
         let step = key.map(|key| Step {
             identity: key.identity.to_hex(),
             seen: key.seen(),
-            proposal: None,
+            proposal: ruling.approval.map(|approval| approval.waiting_id),
             paid: ruling.paid,
             evidence: ruling.evidence,
             is_selected: false,
