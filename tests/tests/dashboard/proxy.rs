@@ -99,7 +99,9 @@ async fn listen_to(page: &Page, server: &str) -> anyhow::Result<()> {
 /// Signs in at the first server, and releases a key and signs out at the second.
 async fn work_across_servers(stage: &Stage, store_url: &str) -> anyhow::Result<()> {
     let flags = FLAGS.map(str::to_owned);
-    let second = Side::start_with_flags(stage, "second", store_url, &flags, |_| Ok(())).await?;
+    let mut second =
+        Side::start_with_flags(stage, "second", store_url, &flags, Setup::be_patient).await?;
+    let gateway = second.gateway().address();
     let proxy = start_proxy(stage, second.admin).await?;
 
     let browser = Browser::start().await?;
@@ -112,9 +114,9 @@ async fn work_across_servers(stage: &Stage, store_url: &str) -> anyhow::Result<(
     page.evaluate(&format!("document.cookie = '{TO_SECOND_SERVER}; path=/'")).await?;
     listen_to(&page, "second").await?;
 
-    // The stage's gateway calls only the first server.
+    // No gateway calls the first server, so it learns everything from the store.
     let payment = held_once("payments", "across-servers");
-    check_status(&payment.send(stage.gateway()).await?, 500)?;
+    check_status(&payment.send(gateway).await?, 500)?;
     page.until("both servers report the key", "first.stuck === 1 && second.stuck === 1").await?;
 
     page.click("#keys a.key-link").await?;
@@ -124,7 +126,7 @@ async fn work_across_servers(stage: &Stage, store_url: &str) -> anyhow::Result<(
     page.sees("[data-outcome=released]").await?;
     page.click_named("dialog[open] button", "Close").await?;
     page.until("both servers report the release", "first.stuck + second.stuck === 0").await?;
-    check_status(&payment.send(stage.gateway()).await?, 201)?;
+    check_status(&payment.send(gateway).await?, 201)?;
 
     ensure!(page.evaluate("!first.hasEnded").await? == true, "the stream has ended too early");
     page.click_named("button", "Sign out").await?;
@@ -135,8 +137,8 @@ async fn work_across_servers(stage: &Stage, store_url: &str) -> anyhow::Result<(
 }
 
 async fn prove_on(store: StoreKind, url_of: fn(SocketAddr) -> String) {
-    let options = Options { flags: &FLAGS, durable: false, ..Options::on(store) };
-    Stage::prove_with(options, Setup::be_patient, async |stage: &mut Stage| {
+    let options = Options { flags: &FLAGS, gateways: 0, durable: false, ..Options::on(store) };
+    Stage::prove(options, async |stage: &mut Stage| {
         let store = stage.store().context("no store")?.address();
         work_across_servers(stage, &url_of(store)).await
     })
