@@ -13,12 +13,14 @@ use web_sys::{KeyboardEvent, MouseEvent};
 
 use super::dom;
 
-/// For how long after a change another Enter counts as a repeat, in ms.
+/// For how long after one Enter another counts as its repeat, in ms.
 const REPEAT_MS: u64 = 1_000;
 
 thread_local! {
-    /// When the last input has sent a change, in ms since the Unix epoch. `None` if it sent none.
-    static SENT_AT_MS: Cell<Option<u64>> = const { Cell::new(None) };
+    /// Whether the last input has sent a change.
+    static HAS_SENT: Cell<bool> = const { Cell::new(false) };
+    /// When that input was, in ms since the Unix epoch. `None` if it was no key press.
+    static PRESSED_AT_MS: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
 /// Runs `send`, unless the form is still `busy` with its last request. All that changes something
@@ -29,7 +31,7 @@ pub(crate) fn send_once(busy: RwSignal<bool>, send: impl Future<Output = ()> + '
     }
 
     busy.set(true);
-    SENT_AT_MS.set(Some(dom::now_ms()));
+    HAS_SENT.set(true);
     leptos::task::spawn_local(async move {
         send.await;
         // The form may be gone by now.
@@ -40,12 +42,15 @@ pub(crate) fn send_once(busy: RwSignal<bool>, send: impl Future<Output = ()> + '
 /// Drops each input that repeats the one that has sent a change, as long as the page is open.
 pub(crate) fn drop_repeats() {
     let listener = Closure::<dyn Fn(_)>::new(|event: web_sys::Event| {
-        let Some(sent_at_ms) = SENT_AT_MS.get() else { return };
-        if is_repeat(&event, sent_at_ms) {
+        if HAS_SENT.get() && is_repeat(&event) {
             event.prevent_default();
-            event.stop_propagation();
-        } else {
-            SENT_AT_MS.set(None);
+            return event.stop_propagation();
+        }
+
+        HAS_SENT.set(false);
+        // A key that presses a button causes a click too.
+        if event.type_() != "click" {
+            PRESSED_AT_MS.set((event.type_() == "keydown").then(dom::now_ms));
         }
     });
 
@@ -62,14 +67,15 @@ pub(crate) fn drop_repeats() {
     listener.forget();
 }
 
-fn is_repeat(event: &web_sys::Event, sent_at_ms: u64) -> bool {
+fn is_repeat(event: &web_sys::Event) -> bool {
     if let Some(click) = event.dyn_ref::<MouseEvent>() {
         // The browser counts the clicks of a double click.
         return click.detail() > 1;
     }
 
     let Some(key) = event.dyn_ref::<KeyboardEvent>() else { return false };
+    let Some(pressed_at_ms) = PRESSED_AT_MS.get() else { return false };
     let presses_buttons = matches!(key.key().as_str(), "Enter" | " ");
     let is_held = key.repeat();
-    presses_buttons && (is_held || dom::now_ms().saturating_sub(sent_at_ms) < REPEAT_MS)
+    presses_buttons && (is_held || dom::now_ms().saturating_sub(pressed_at_ms) < REPEAT_MS)
 }
