@@ -159,6 +159,7 @@ mod tests {
             attempt_min: Some(2),
             namespace: Some("shop".into()),
             method: Some(String::new()),
+            host: Some("shop.example".into()),
             path: Some("/orders/{id}/pay".into()),
             status: Some(500),
             from_us: Some(1_798_675_199_000_001),
