@@ -72,8 +72,9 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
              an hour.",
         ),
         FindingKind::MissingAddress => (
-            "A rule says `ask`, and the server has no address for it.",
-            "Start the server with `--ask`.",
+            "A rule says `ask`, and the server has no address for it. Or, as a note, a setting \
+             names a rule that no gateway has.",
+            "Start the server with `--ask`, or correct the name of the rule.",
         ),
         FindingKind::SpentBudgets => (
             "A retry budget rejects retries, although its service works. The finding names the \

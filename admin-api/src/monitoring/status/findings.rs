@@ -117,6 +117,7 @@ impl Facts {
         notes.extend(self.unavailable().filter(|finding| !finding.is_urgent));
         notes.extend(self.passed_without_server());
         notes.extend(self.ignored_keys());
+        notes.extend(self.addresses_of_unknown_rules());
         notes.extend(self.past_outages());
 
         // Each duplicate that observe mode has seen has an entry in the list of duplicates. If
@@ -415,6 +416,24 @@ impl Facts {
         };
         let remedy = format!("Start every server with {flag}");
         Some(line(FindingKind::MissingAddress, text, STUCK, &remedy))
+    }
+
+    /// A note if a setting names a rule that no live gateway has. A misspelt name in `lookup` has no
+    /// other sign: its keys just stay stuck.
+    fn addresses_of_unknown_rules(&self) -> Option<Finding> {
+        let live =
+            self.gateways.as_ref().map(|fleet| &fleet.rules).filter(|live| !live.is_empty())?;
+        let mut unknown: Vec<&str> = self.rules_with_address.iter().map(String::as_str).collect();
+        unknown.retain(|name| live.iter().all(|live| live.rule != *name));
+        if unknown.is_empty() {
+            return None;
+        }
+
+        let text = format!(
+            "This server's `lookup` or `ask` names a rule that no gateway has: {}",
+            unknown.join(", ")
+        );
+        Some(line(FindingKind::MissingAddress, text, "/gateways", ""))
     }
 
     /// A note if many requests found their key running. These conflicts are duplicates that

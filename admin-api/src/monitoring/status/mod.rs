@@ -87,6 +87,8 @@ pub(crate) struct Facts {
     /// The raises of these rules' budgets.
     raises: BTreeMap<String, Raise>,
     failing_addresses: Vec<FailingAddress>,
+    /// The rules that this server's settings give an address, for questions or for lookups.
+    rules_with_address: BTreeSet<String>,
     /// `None` if the gateways call only other servers, which do not share them.
     pub(super) gateways: Option<Fleet>,
     pub(super) budgets: BudgetList,
@@ -208,6 +210,7 @@ impl Facts {
             rejecting_rules,
             raises,
             failing_addresses,
+            rules_with_address: rules_with_address(admin, &scope),
             gateways: fleet_summary,
             workers,
             budgets,
@@ -249,7 +252,18 @@ async fn failing_addresses(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Failin
     Ok(failing)
 }
 
-/// A server does not know the gateways' rules, so it finds these rules by their stuck keys.
+/// A setting without a namespace may be for gateways that a narrower `scope` does not see.
+fn rules_with_address(admin: &Admin, scope: &Scope) -> BTreeSet<String> {
+    let mut rules = BTreeSet::new();
+    for (namespace, rule, _) in admin.settings.webhooks.asked.rules() {
+        if namespace.map_or(*scope == Scope::ALL, |namespace| scope.has(namespace)) {
+            rules.insert(rule.to_owned());
+        }
+    }
+    rules
+}
+
+/// A server does not know what the gateways' rules say, so it finds these rules by their stuck keys.
 fn rules_without_address(open: &OpenKeys, scope: &Scope) -> Vec<String> {
     let keys = open.within(scope).filter(|key| key.ask_address_missing);
     let rules: BTreeSet<&str> = keys.map(|key| key.rule.as_str()).collect();

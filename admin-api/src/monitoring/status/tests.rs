@@ -58,6 +58,19 @@ fn a_server_that_gateways_cannot_call_does_not_miss_them() {
 }
 
 #[test]
+fn a_setting_for_a_rule_that_no_gateway_has_is_a_note() {
+    let notes = |live_rules: &[&str]| {
+        let live =
+            |rule: &&str| GatewayRule { rule: (*rule).to_owned(), observes: false, workers: 1 };
+        let mut facts = Facts { rules_with_address: ["payout".to_owned()].into(), ..calm() };
+        facts.gateways.as_mut().unwrap().rules = live_rules.iter().map(live).collect();
+        texts(facts.status().notes).concat()
+    };
+    assert!(notes(&["payouts"]).ends_with("no gateway has: payout"));
+    assert_eq!(notes(&["payout", "orders"]) + &notes(&[]), "");
+}
+
+#[test]
 fn the_worst_problem_comes_first() {
     let open = Open { stuck: 1, needs_person: 1, needs_approval: 1, ..Open::default() };
     let mut facts = Facts { open, gateways: Some(Fleet::default()), ..calm() };
