@@ -35,7 +35,11 @@ async fn start_service(has_failed: Arc<AtomicBool>) -> String {
     url
 }
 
-fn command_line(server: &str, token: &str, arguments: &[&str]) -> anyhow::Result<String> {
+pub(super) fn command_line(
+    server: &str,
+    token: &str,
+    arguments: &[&str],
+) -> anyhow::Result<String> {
     let mut command = program(&Tools::find()?.latchkey);
     command.args(arguments).env("LATCHKEY_ADMIN_TOKEN", token).env("LATCHKEY_SERVER", server);
     Ok(String::from_utf8(command.output()?.stdout)?)

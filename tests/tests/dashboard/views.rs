@@ -124,6 +124,7 @@ async fn a_key_is_found_by_what_its_client_knows() {
         anna.until("it was written", "document.activeElement.value === '/r?'").await?;
         anna.fill("dialog[open] input[name=find]", "ked-fo").await?;
         anna.click_named("dialog[open] button", "Find").await?;
+        anna.click_named(".found a", "asked-for").await?;
         anna.sees(".timeline li").await?;
         let address = anna.address().await?;
         ensure!(address.ends_with(&format!("/keys/{identity}")), "{address}");
