@@ -62,11 +62,15 @@ pub struct Replays {
 }
 
 impl Replays {
-    fn empty(namespace: &str, rule: &str, status: u16) -> Self {
+    /// The group of this rule and status, without any counts.
+    #[must_use]
+    pub fn empty(namespace: &str, rule: &str, status: u16) -> Self {
         Self { namespace: namespace.to_owned(), rule: rule.to_owned(), status, ..Self::default() }
     }
 
-    fn is_same_group(&self, other: &Self) -> bool {
+    /// Whether both count the same rule and status.
+    #[must_use]
+    pub fn is_same_group(&self, other: &Self) -> bool {
         self.status == other.status && self.rule == other.rule && self.namespace == other.namespace
     }
 

@@ -118,6 +118,8 @@ async fn stored_errors_run_again_after_a_preview_without_a_mouse() {
             ensure!(preview.contains(part), "{part}: {preview}");
         }
         is_readable(&anna, "dialog-rerun").await?;
+        // Another Enter on the same button would count as a repeat.
+        anna.press("Tab").await?;
 
         // Without a reason, the button only leads to the reason's field.
         tab_to(&anna, "dialog[open] button[type=submit]").await?;

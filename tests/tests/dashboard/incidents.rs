@@ -209,7 +209,7 @@ async fn stored_errors_of_one_endpoint_and_client_run_again() {
             [("PUT", "acme", "No key"), ("POST", "globex", "No key"), ("POST", "acme", "2 keys")]
         {
             anna.fill(&field(3), method).await?;
-            anna.fill(&field(5), client).await?;
+            anna.fill(&field(6), client).await?;
             anna.click_named("dialog[open] button", "Preview").await?;
             anna.sees_text("dialog[open] [role=status]", &format!("{found} can run again")).await?;
         }

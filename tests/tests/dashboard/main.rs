@@ -24,6 +24,7 @@ mod pictures;
 mod proxy;
 mod questions;
 mod releases;
+mod replays;
 mod report_links;
 mod results;
 mod rights;

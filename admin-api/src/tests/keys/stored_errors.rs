@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::Rights;
 use crate::tests::auth::namespaces::only;
-use crate::tests::world::{SECOND_US, World, claim, identity, secret};
+use crate::tests::world::{SECOND_US, World, claim, identity, outcome, secret};
 
 /// A claim from a filter that keeps a trail.
 fn request(name: &str, execution: u8) -> Claim {
@@ -109,6 +109,47 @@ async fn replayed_errors_are_listed_and_leave_the_overview_after_the_change() {
     assert_eq!(world.get("/overview").await["replayed_errors"], errors);
     rerun(&world, &not_found()).await;
     assert_eq!(world.get("/overview").await["replayed_errors"], json!([]));
+}
+
+/// The key `name` gets `status` through `server`, which counts that.
+async fn store_through(server: &World, name: &str, status: u16) {
+    let ticket = server.claim(name, OnAmbiguous::Hold).await;
+    let outcome = Sealed { status, ..outcome(name) };
+    server.gateway(vec![FilterEvent::Complete { ticket, outcome }]).await;
+    server.endpoint.flush(true).await.unwrap();
+}
+
+#[tokio::test]
+async fn errors_and_redirects_that_nobody_has_retried_are_listed_for_a_day() {
+    let world = World::start().await;
+    let other_server = world.restarted().await;
+    let first_at_us = world.clock.now().0;
+    store_through(&world, "a", 404).await;
+    store_through(&world, "paid", 201).await;
+    world.clock.advance(SECOND_US);
+    store_through(&other_server, "b", 404).await;
+    world.clock.advance(SECOND_US);
+    store_through(&world, "signed-out", 302).await;
+
+    let errors = world.get("/stored-errors").await["errors"].take();
+    let statuses: Vec<_> = errors.as_array().unwrap().iter().map(|row| &row["status"]).collect();
+    assert_eq!(statuses, [302, 404], "{errors}");
+    let stored =
+        json!({ "keys": 2, "first_at_us": first_at_us, "last_at_us": first_at_us + SECOND_US });
+    assert_eq!((&errors[1]["stored"], &errors[1]["replays"]), (&stored, &json!(0)));
+    // A few errors that nobody retries are normal, so the overview does not warn of them.
+    assert_eq!(world.get("/overview").await["replayed_errors"], json!([]));
+
+    for minute in 0..25 * 60 {
+        world.clock.advance(60 * SECOND_US);
+        world.driver.ping().await.unwrap();
+        if minute == 20 * 60 {
+            store_through(&world, "c", 404).await;
+        }
+    }
+    let errors = world.get("/stored-errors").await["errors"].take();
+    assert_eq!(errors.as_array().unwrap().len(), 1, "{errors}");
+    assert_eq!(errors[0]["stored"]["keys"], 1);
 }
 
 #[tokio::test]

@@ -20,9 +20,9 @@ pub struct ReplayedError {
     pub run: u64,
     /// When the first replay came. Without replays, the same as `last_at_us`.
     pub first_at_us: u64,
-    /// When a client last got this status, as a replay or in a run.
+    /// When a client last got this status.
     pub last_at_us: u64,
-    /// When an operator let such keys run again, if no retry has got the status since.
+    /// When an operator let such keys run again, if no client has got the status since.
     pub rerun_at_us: Option<u64>,
     /// Whether keys with this status can run again.
     pub can_rerun: bool,
@@ -30,12 +30,37 @@ pub struct ReplayedError {
     pub needs_location: bool,
 }
 
-/// The stored errors and redirects that were replayed in the last day.
+/// How many keys got one status as their outcome in the last day. The numbers are approximate, and include keys
+/// that have expired or were deleted since.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct StoredCount {
+    /// How many keys.
+    pub keys: u64,
+    /// When the first of their responses was stored.
+    pub first_at_us: u64,
+    /// When the last of their responses was stored.
+    pub last_at_us: u64,
+}
+
+/// One status under one rule, which was stored or replayed in the last day.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ListedError {
+    /// The rule, the status and its replays.
+    #[serde(flatten)]
+    pub error: ReplayedError,
+    /// None if only older keys have this status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<StoredCount>,
+}
+
+/// The errors and redirects that were stored or replayed in the last day.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ReplayedErrorList {
-    /// Sudden runs first, then the most frequent.
-    pub errors: Vec<ReplayedError>,
-    /// Whether the list is full, so that those with the oldest replays may be missing.
+    /// Sudden runs first, then those with the most replays.
+    pub errors: Vec<ListedError>,
+    /// Whether the list is full, so that the oldest may be missing.
     pub is_cut: bool,
 }

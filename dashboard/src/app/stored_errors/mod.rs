@@ -3,7 +3,7 @@
 
 mod rerun;
 
-use latchkey_api::keys::stored_errors::{ReplayedError, ReplayedErrorList};
+use latchkey_api::keys::stored_errors::{ListedError, ReplayedError, ReplayedErrorList};
 use latchkey_api::text::count;
 use leptos::prelude::*;
 
@@ -13,8 +13,8 @@ use super::widgets::live::live;
 use super::widgets::notices::Empty;
 use super::widgets::page::{PageContent, part};
 use super::widgets::status::PageHeader;
-use super::widgets::table::{NumberCell, Table};
-use super::widgets::times::Ago;
+use super::widgets::table::{NumberCell, Table, TextCell};
+use super::widgets::times::{Ago, date_and_time};
 use super::widgets::{icons, page};
 use rerun::{RerunButton, RerunDialog, Rerunning};
 
@@ -39,22 +39,22 @@ fn Content(app: App, rerunning: Rerunning, list: page::Data<ReplayedErrorList>) 
 
     live(move || {
         if is_empty.get() {
-            let detail = "No retry has got a stored error or redirect in the last day.";
-            return view! { <Empty icon=icons::CHECK title="No stored errors replayed" detail /> }
+            let detail = "No error or redirect was stored or replayed in the last day.";
+            return view! { <Empty icon=icons::CHECK title="No stored errors" detail /> }
                 .into_any();
         }
         view! { <ErrorTable app rerunning list errors /> }.into_any()
     })
 }
 
-/// A row for each rule and status. "In a run" counts the requests that got this status in a sudden
-/// burst within the last hour.
+/// A row for each rule and status. "Stored" counts the keys that got this status in the last day,
+/// and "In a run" those that got it in a sudden burst within the last hour.
 #[component]
 fn ErrorTable(
     app: App,
     rerunning: Rerunning,
     list: page::Data<ReplayedErrorList>,
-    errors: Memo<Vec<ReplayedError>>,
+    errors: Memo<Vec<ListedError>>,
 ) -> impl IntoView {
     // A row stays while its numbers change, so that its button keeps the focus.
     let names = Memo::new(move |_| errors.with(|errors| sorted_without_numbers(errors)));
@@ -63,13 +63,18 @@ fn ErrorTable(
         rows.collect_view()
     });
 
-    let heads = ["Rule", "Status", "Replays", "In a run", "Last seen", "Action"];
+    let heads =
+        ["Rule", "Status", "Stored", "Replays", "In a run", "Stored from", "Last seen", "Action"];
     let cut = part(list, |list| {
-        let text = "The list is full. Errors with older replays may be missing.";
+        let text = "The list is full. Older errors may be missing.";
         list.is_cut.then(|| view! { <p class="faint">{text}</p> })
     });
     view! {
-        <Table id="stored-errors" label="Stored errors" heads numbers=2..4>{rows}</Table>
+        <Table id="stored-errors" label="Stored errors" heads numbers=2..5>{rows}</Table>
+        <p class="faint">
+            "\"Stored\" counts the keys of the last day, also those that are gone by now. All counts \
+             are approximate. The preview of \"Run again\" reads the keys of any period."
+        </p>
         {cut}
     }
 }
@@ -88,9 +93,9 @@ fn without_numbers(error: &ReplayedError) -> ReplayedError {
 }
 
 /// The names of the rows, sorted by namespace, rule and status.
-fn sorted_without_numbers(errors: &[ReplayedError]) -> Vec<ReplayedError> {
+fn sorted_without_numbers(errors: &[ListedError]) -> Vec<ReplayedError> {
     let mut sorted: Vec<ReplayedError> = Vec::new();
-    for error in errors {
+    for ListedError { error, .. } in errors {
         let index = sorted.partition_point(|other| {
             (&other.namespace, &other.rule, other.status)
                 < (&error.namespace, &error.rule, error.status)
@@ -104,18 +109,24 @@ fn sorted_without_numbers(errors: &[ReplayedError]) -> Vec<ReplayedError> {
 fn row(
     app: App,
     rerunning: Rerunning,
-    errors: Memo<Vec<ReplayedError>>,
+    errors: Memo<Vec<ListedError>>,
     name: &ReplayedError,
 ) -> AnyView {
     let own_name = name.clone();
     let numbers = live(move || {
-        let error = errors.get().into_iter().find(|error| without_numbers(error) == own_name)?;
+        let is_own = |listed: &ListedError| without_numbers(&listed.error) == own_name;
+        let ListedError { error, stored } = errors.get().into_iter().find(is_own)?;
+        let period = stored.map(|stored| {
+            format!("{} to {}", date_and_time(stored.first_at_us), date_and_time(stored.last_at_us))
+        });
         let rerun = error
             .rerun_at_us
             .map(|at_us| view! { ". Allowed to run again "<Ago app at_us /> }.into_any());
         Some(view! {
+            <NumberCell label="Stored" text=count(stored.map_or(0, |stored| stored.keys)) />
             <NumberCell label="Replays" text=count(error.replays) />
             <NumberCell label="In a run" text=count(error.run) />
+            <TextCell label="Stored from" text=period.unwrap_or_else(|| "Earlier".to_owned()) />
             <td data-label="Last seen"><Ago app at_us=error.last_at_us />{rerun}</td>
         })
     });

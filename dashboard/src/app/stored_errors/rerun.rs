@@ -8,6 +8,7 @@ use leptos::prelude::*;
 
 use crate::app::App;
 use crate::app::browser::poll::Poll;
+use crate::app::browser::send_once::send_once;
 use crate::app::browser::{dom, fetch};
 use crate::app::widgets::dialog::Dialog;
 use crate::app::widgets::fields::ReasonField;
@@ -233,23 +234,16 @@ impl Form {
 
     /// Asks for a preview, or deletes the keys if a preview has found some.
     fn submit(self) {
-        if self.dialog.busy.get_untracked() {
-            return;
-        }
-
-        self.dialog.busy.set(true);
-        self.failure.set(None);
-
         let reason = self.reason.get_untracked();
         let change = self.change.get_untracked().map(|change| Rerun { reason, ..change });
         let errors = self.selection();
-        leptos::task::spawn_local(async move {
+        send_once(self.dialog.busy, async move {
+            self.failure.try_set(None);
             let result = match change {
                 Some(change) => self.rerun(change).await,
                 None => self.preview(errors).await,
             };
             // You may have left the page, so each signal may be gone.
-            self.dialog.busy.try_set(false);
             self.failure.try_set(result.err());
         });
     }

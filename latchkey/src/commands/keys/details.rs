@@ -205,12 +205,15 @@ fn key_name(key: &KeySummary) -> String {
 /// Empty for a key without an outcome, and for a session, which replays nothing to retries.
 fn what_retries_get(detail: &KeyDetail) -> &'static str {
     let is_session = !detail.summary.is_plain() && !detail.summary.is_order;
-    if detail.response.is_none() || is_session {
-        ""
-    } else if detail.is_status_only() {
+    let Some(response) = detail.response.as_ref().filter(|_| !is_session) else { return "" };
+
+    if detail.is_status_only() {
         "only the status, usually in a 409"
-    } else {
+    } else if response.by_operator {
         "the stored response"
+    } else {
+        // The outcome is encrypted, so the server cannot tell these two apart.
+        "the stored response, or only its status and Location if it was too large or streamed"
     }
 }
 

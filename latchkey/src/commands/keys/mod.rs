@@ -90,7 +90,7 @@ pub enum KeysCommand {
     #[command(after_long_help = SERVER_HELP)]
     Reopen(reopen::ReopenArguments),
 
-    /// List the stored errors and redirects that retries keep getting
+    /// List the errors and redirects that were stored or replayed in the last day
     #[command(after_long_help = SERVER_HELP)]
     Errors(Watched),
 

@@ -1,7 +1,7 @@
-//! `latchkey keys errors`: lists the stored errors and redirects that retries keep getting, as after
-//! a bad deploy.
+//! `latchkey keys errors`: lists the errors and redirects that were stored or replayed, as after a
+//! bad deploy.
 
-use latchkey_api::keys::stored_errors::ReplayedErrorList;
+use latchkey_api::keys::stored_errors::{ListedError, ReplayedErrorList};
 
 use crate::commands::shared::arguments::Watched;
 use crate::commands::shared::failure::Failure;
@@ -15,22 +15,41 @@ pub(super) fn list(watched: &Watched) -> Result<(), Failure> {
 }
 
 fn print_list(ReplayedErrorList { errors, is_cut }: ReplayedErrorList) {
-    let heads = ["NAMESPACE", "RULE", "STATUS", "REPLAYS", "FIRST", "LAST", "RERUN", "IN A RUN"];
-    let mut table = Table::new(&heads);
-    for error in errors {
+    let mut table = Table::new(&[
+        "NAMESPACE",
+        "RULE",
+        "STATUS",
+        "REPLAYS",
+        "FIRST",
+        "LAST",
+        "RERUN",
+        "IN A RUN",
+        "STORED",
+        "STORED FROM",
+        "STORED UNTIL",
+    ]);
+    for ListedError { error, stored } in errors {
+        // Without replays, these times would only repeat those of the stored responses.
+        let replay_time = |at_us| {
+            if error.replays == 0 && stored.is_some() { String::new() } else { text::time(at_us) }
+        };
+        let (first, last) = (replay_time(error.first_at_us), replay_time(error.last_at_us));
         table.add([
             error.namespace,
             error.rule,
             error.status.to_string(),
             error.replays.to_string(),
-            text::time(error.first_at_us),
-            text::time(error.last_at_us),
+            first,
+            last,
             error.rerun_at_us.map(text::time).unwrap_or_default(),
             error.run.to_string(),
+            stored.map_or(0, |stored| stored.keys).to_string(),
+            stored.map(|stored| text::time(stored.first_at_us)).unwrap_or_default(),
+            stored.map(|stored| text::time(stored.last_at_us)).unwrap_or_default(),
         ]);
     }
-    table.print("No stored error was replayed in the last day.\n");
+    table.print("No error was stored or replayed in the last day.\n");
     if is_cut {
-        print_aside("The list is full. Errors with older replays may be missing.\n");
+        print_aside("The list is full. Older errors may be missing.\n");
     }
 }

@@ -1,4 +1,4 @@
-//! Shows the stored errors that clients keep getting, and lets their requests run again.
+//! Lists the stored errors, and lets their requests run again.
 //!
 //! A preview stores nothing. It returns the keys that qualify, and the change checks each of them
 //! again. [`latchkey_core::transition::stored_error`] says which keys qualify.
@@ -18,12 +18,15 @@ use axum::extract::State;
 use latchkey_api::keys::operations::{BULK_MAX, Selected};
 use latchkey_api::keys::requests::count_requests;
 use latchkey_api::keys::rerun::{RERUN_MAX, Rerun, RerunPreview, RerunResult, StoredErrors};
-use latchkey_api::keys::stored_errors::{ReplayedError, ReplayedErrorList};
+use latchkey_api::keys::stored_errors::{
+    ListedError, ReplayedError, ReplayedErrorList, StoredCount,
+};
 use latchkey_api::problem::Code;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::time::HOUR_US;
 use latchkey_core::transition::stored_error::{can_qualify, needs_location};
-use latchkey_state::reports::replayed_errors::GROUPS_MAX;
+use latchkey_state::reports::replayed_errors::{GROUPS_MAX, Replays};
+use latchkey_state::reports::stored_errors::Tally;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
@@ -50,9 +53,9 @@ const LABELS_MAX: usize = 5;
 /// The longest request for a change, in bytes.
 const RERUN_BYTES_MAX: u32 = 512 << 10;
 
-/// List replayed errors
+/// List stored errors
 ///
-/// The stored errors and redirects that retries got in the last day, and sudden runs of errors, by rule and status.
+/// The errors and redirects that were stored or replayed in the last day, by rule and status.
 #[utoipa::path(
     get, path = "/stored-errors", operation_id = "list_stored_errors", tag = "keys",
     responses((status = 200, body = ReplayedErrorList), ApiError),
@@ -61,51 +64,88 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<ReplayedErrorList>> {
-    Ok(Json(replayed(&admin, &actor.sees()).await?))
+    let (mut replayed, stored) = tokio::try_join!(
+        admin.endpoint.replayed_errors().read(&admin.driver),
+        admin.endpoint.stored_errors().read(&admin.driver),
+    )?;
+    let is_cut = replayed.len().max(stored.len()) >= GROUPS_MAX;
+    let since_us = recent_since_us(&admin);
+
+    let mut errors = Vec::new();
+    for group in stored {
+        let Some(Tally { count, first_at_us, last_at_us }) = group.total() else { continue };
+        let none = Replays::empty(&group.namespace, &group.rule, group.status);
+        let replays = match replayed.iter().position(|replays| replays.is_same_group(&none)) {
+            Some(index) => replayed.swap_remove(index),
+            None => none,
+        };
+        errors.push(ListedError {
+            error: shown(replays, last_at_us, since_us),
+            stored: Some(StoredCount { keys: count, first_at_us, last_at_us }),
+        });
+    }
+    // These errors were stored earlier, and retries still get them.
+    for replays in replayed.into_iter().filter(has_replays_or_run) {
+        errors.push(ListedError { error: shown(replays, 0, since_us), stored: None });
+    }
+
+    let scope = actor.sees();
+    errors.retain(|listed| scope.has(&listed.error.namespace));
+    errors.sort_by_key(|listed| rank(&listed.error));
+    Ok(Json(ReplayedErrorList { errors, is_cut }))
 }
 
-/// The errors that clients are still getting.
+/// The errors that retries are still getting, and those with a current burst.
 pub(crate) async fn recent(admin: &Admin, scope: &Scope) -> ApiResult<Vec<ReplayedError>> {
-    let mut errors = replayed(admin, scope).await?.errors;
-    let since_us = admin.driver.moment().now.0.saturating_sub(RECENT_US);
-    errors.retain(|error| error.rerun_at_us.is_none() && error.last_at_us >= since_us);
+    let replayed = admin.endpoint.replayed_errors().read(&admin.driver).await?;
+    let since_us = recent_since_us(admin);
+
+    let mut errors = Vec::new();
+    for replays in replayed.into_iter().filter(has_replays_or_run) {
+        let error = shown(replays, 0, since_us);
+        let is_current = error.rerun_at_us.is_none() && error.last_at_us >= since_us;
+        if is_current && scope.has(&error.namespace) {
+            errors.push(error);
+        }
+    }
+
+    errors.sort_by_key(rank);
     errors.truncate(RECENT_MAX);
     Ok(errors)
 }
 
-/// The replayed errors in `scope`, by namespace, rule and status. Those with a current burst come
-/// first.
-async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> {
-    let groups = admin.endpoint.replayed_errors().read(&admin.driver).await?;
-    let is_cut = groups.len() >= GROUPS_MAX;
-    let since_us = admin.driver.moment().now.0.saturating_sub(RECENT_US);
+fn recent_since_us(admin: &Admin) -> u64 {
+    admin.driver.moment().now.0.saturating_sub(RECENT_US)
+}
 
-    let mut errors = Vec::new();
-    for group in groups {
-        // `count` is the replays of this error, and `run` the requests in its latest burst.
-        if (group.count == 0 && group.run == 0) || !scope.has(&group.namespace) {
-            continue;
-        }
+const fn has_replays_or_run(replays: &Replays) -> bool {
+    replays.count > 0 || replays.run > 0
+}
 
-        // A burst is open if it is recent, and no operator has let its keys run again since.
-        let last_at_us = group.last_at_us.max(group.run_at_us);
-        let is_run_open = group.run_at_us > group.rerun_at_us.max(since_us);
-        errors.push(ReplayedError {
-            namespace: group.namespace,
-            rule: group.rule,
-            status: group.status,
-            replays: group.count,
-            run: if is_run_open { group.run } else { 0 },
-            first_at_us: if group.count == 0 { last_at_us } else { group.first_at_us },
-            last_at_us,
-            rerun_at_us: (group.rerun_at_us > last_at_us).then_some(group.rerun_at_us),
-            can_rerun: can_qualify(group.status),
-            needs_location: needs_location(group.status),
-        });
+/// Errors with a current burst come first.
+const fn rank(error: &ReplayedError) -> Reverse<(u64, u64, u64)> {
+    Reverse((error.run, error.replays, error.last_at_us))
+}
+
+/// What operators see of one rule and status. `stored_at_us` is when that status was last stored,
+/// or 0 if that is not known.
+fn shown(replays: Replays, stored_at_us: u64, recent_since_us: u64) -> ReplayedError {
+    let last_at_us = replays.last_at_us.max(replays.run_at_us).max(stored_at_us);
+    // A burst is open if it is recent, and no operator has let its keys run again since.
+    let is_run_open = replays.run_at_us > replays.rerun_at_us.max(recent_since_us);
+
+    ReplayedError {
+        namespace: replays.namespace,
+        rule: replays.rule,
+        status: replays.status,
+        replays: replays.count,
+        run: if is_run_open { replays.run } else { 0 },
+        first_at_us: if replays.count == 0 { last_at_us } else { replays.first_at_us },
+        last_at_us,
+        rerun_at_us: (replays.rerun_at_us > last_at_us).then_some(replays.rerun_at_us),
+        can_rerun: can_qualify(replays.status),
+        needs_location: needs_location(replays.status),
     }
-
-    errors.sort_by_key(|error| Reverse((error.run, error.replays, error.last_at_us)));
-    Ok(ReplayedErrorList { errors, is_cut })
 }
 
 /// Preview which stored errors can run again
