@@ -7,6 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use axum::extract::State;
+use axum::http::HeaderMap;
 use axum::response::Response;
 use latchkey_api::Named as _;
 use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, Phase};
@@ -37,8 +38,9 @@ pub(crate) async fn export(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<AuditCsvQuery>,
+    headers: HeaderMap,
 ) -> ApiResult<Response> {
-    let filter = Filter::new(&admin, query, actor.sees()).await?;
+    let filter = Filter::new(&admin, query, &headers, actor.sees()).await?;
     let decisions = Decisions {
         before: filter.numbers.end.checked_add(OUTCOME_DELAY_MAX_US),
         filter,

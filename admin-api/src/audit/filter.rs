@@ -3,11 +3,13 @@
 use std::collections::HashSet;
 use std::ops::Range;
 
-use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry};
+use axum::http::HeaderMap;
+use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, SUBJECT_HEADER};
 use latchkey_api::keys::IDENTITY_DIGITS_MIN;
 use latchkey_api::problem::Code;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
+use percent_encoding::percent_decode;
 
 use super::{days, page, read};
 use crate::Admin;
@@ -31,7 +33,15 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    pub(super) async fn new(admin: &Admin, query: AuditCsvQuery, scope: Scope) -> ApiResult<Self> {
+    pub(super) async fn new(
+        admin: &Admin,
+        mut query: AuditCsvQuery,
+        headers: &HeaderMap,
+        scope: Scope,
+    ) -> ApiResult<Self> {
+        if query.subject_in_header == Some(true) {
+            query.subject = Some(subject_in(headers)?);
+        }
         let mut numbers = days::range(query.from.as_deref(), query.to.as_deref())?;
 
         let mut bulk_change = None;
@@ -100,6 +110,18 @@ impl Filter {
                 || self.named_keys.contains(subject)
                 || is_in_label(entry, text)
                 || is_key(entry, text))
+    }
+}
+
+fn subject_in(headers: &HeaderMap) -> ApiResult<String> {
+    let encoded = headers.get(SUBJECT_HEADER).map(|value| value.as_bytes());
+    match encoded.map(|bytes| percent_decode(bytes).decode_utf8()) {
+        Some(Ok(subject)) => Ok(subject.into_owned()),
+        Some(Err(_)) | None => {
+            let why =
+                "subject_in_header: send the header Latchkey-Subject, with percent-encoded UTF-8.";
+            Err(ApiError::new(Code::BadRequest, why))
+        }
     }
 }
 

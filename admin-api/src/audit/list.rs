@@ -10,6 +10,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::stream::try_unfold;
@@ -50,8 +51,9 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<AuditQuery>,
+    headers: HeaderMap,
 ) -> ApiResult<Json<AuditPage>> {
-    let filter = Filter::new(&admin, query.clone().into(), actor.sees()).await?;
+    let filter = Filter::new(&admin, query.clone().into(), &headers, actor.sees()).await?;
     let limit = limit(&query, LIMIT)?;
     let is_grouped = query.grouped == Some(true);
     let scan_max = if is_grouped { GROUPED_SCAN_MAX } else { SCAN_MAX };
@@ -108,8 +110,9 @@ pub(crate) async fn export(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<AuditQuery>,
+    headers: HeaderMap,
 ) -> ApiResult<impl IntoResponse> {
-    let filter = Filter::new(&admin, query.clone().into(), actor.sees()).await?;
+    let filter = Filter::new(&admin, query.clone().into(), &headers, actor.sees()).await?;
     let left = limit(&query, usize::MAX)?;
     let Some(slot) = admin.audit_exports.take(&actor.name, 1) else {
         let why = "Your last export is still running. Wait until it ends, or cancel it.";

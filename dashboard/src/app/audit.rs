@@ -1,10 +1,12 @@
 //! The dashboard's page of the audit log: who did what, why, and the result. Filters are in the
-//! URL.
+//! URL, except for a subject that you type, which may be a client's key.
 //!
 //! The log has one entry before an action (its intent) and one after it (its outcome). A row shows
 //! the pair as one `Act`.
 
-use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, AuditPage, AuditQuery};
+use latchkey_api::audit::{
+    Action, AuditCsvQuery, AuditEntry, AuditPage, AuditQuery, SUBJECT_HEADER, subject_header,
+};
 use latchkey_api::{Named as _, PREFIX};
 use leptos::prelude::*;
 
@@ -15,13 +17,14 @@ use super::keys::doubts;
 use super::widgets::badges::Badge;
 use super::widgets::fields::{Choice, SelectField, TextField};
 use super::widgets::live::live;
-use super::widgets::notices::Empty;
+use super::widgets::notices::{Empty, FailureAlert};
 use super::widgets::page::{PageContent, part};
 use super::widgets::status::PageHeader;
 use super::widgets::table::Table;
 use super::widgets::times::{Ago, date_and_time};
 use super::widgets::{fields, icons, page};
-use crate::logic::audit::{Act, End, acts};
+use crate::logic::audit::{Act, End, acts, without_typed_subject};
+use crate::logic::failure::Failure;
 use crate::logic::filters::given;
 use crate::logic::route::{Route, start};
 use crate::logic::words::Tone;
@@ -30,30 +33,115 @@ use crate::logic::{filters, time, words};
 /// How many pages one load asks for at most, while they come back empty.
 const EMPTY_PAGES_MAX: usize = 20;
 
+/// The page's filters.
+#[derive(Clone, Copy)]
+struct Selection {
+    app: App,
+    /// The subject that you have typed. It replaces the one in the address.
+    typed: RwSignal<Option<String>>,
+    /// All filters. `subject_in_header` is set if the subject is the typed one.
+    query: Memo<AuditQuery>,
+}
+
+impl Selection {
+    fn new(app: App) -> Self {
+        let typed = RwSignal::new(None::<String>);
+        let query = Memo::new(move |_| {
+            let query: AuditQuery = app.location.with(|location| filters::read(&location.query));
+            let typed = typed.get();
+            let subject_in_header = typed.is_some().then_some(true);
+            AuditQuery { subject: typed.or(query.subject.clone()), subject_in_header, ..query }
+        });
+        Self { app, typed, query }
+    }
+
+    fn show(self, query: AuditQuery) {
+        self.app.set_query(&filters::write(&without_typed_subject(query)));
+    }
+
+    fn clear(self) {
+        self.typed.set(None);
+        self.app.set_query("");
+    }
+}
+
 /// The page.
 #[component]
 pub(crate) fn AuditLogPage(app: App) -> impl IntoView {
-    let query = Memo::new(move |_| app.location.with(|location| filters::read(&location.query)));
+    let selection = Selection::new(app);
+    let query = selection.query;
     let (poll, data) = page::load(app, move || query.get(), load_page);
-
-    let export_json = move || {
-        let all_pages = AuditQuery { before: None, ..query.get() };
-        format!("{}{PREFIX}/audit/export{}", dom::base(), filters::write(&all_pages))
-    };
-    let export_csv = move || {
-        let query = filters::write(&AuditCsvQuery::from(query.get()));
-        format!("{}{PREFIX}/audit/csv{query}", dom::base())
-    };
 
     view! {
         <PageHeader app poll title="Audit log" />
-        <p class="lead">
-            <a href=export_csv download="latchkey-audit.csv">"Export as CSV"</a>" · "
-            <a href=export_json download="latchkey-audit.jsonl">"Export as JSON lines"</a>
-        </p>
-        <Filters app query />
+        <Exports selection />
+        <Filters selection />
         {live(move || query.with(hidden_filters))}
-        <PageContent poll>{part(data, move |(query, page)| entries(app, query, page))}</PageContent>
+        <PageContent poll>
+            {part(data, move |(query, page)| entries(selection, query, page))}
+        </PageContent>
+    }
+}
+
+/// The address of this page with `query`.
+fn address(query: AuditQuery) -> String {
+    href(&Route::Audit, &filters::write(&without_typed_subject(query)))
+}
+
+/// Moves a typed subject from `query` to the headers of its request.
+fn take_headers(query: &mut AuditQuery) -> Vec<fetch::Header> {
+    let is_typed = query.subject_in_header.is_some();
+    let subject = query.subject.take_if(|_| is_typed);
+    Vec::from_iter(subject.map(|subject| (SUBJECT_HEADER, subject_header(&subject))))
+}
+
+/// The links to the files. A link cannot send a header, so with a typed subject, the page fetches
+/// the file itself.
+#[component]
+fn Exports(selection: Selection) -> impl IntoView {
+    let failure = RwSignal::new(None::<Failure>);
+
+    let link = move |text: &'static str, file: &'static str, is_csv: bool| {
+        let request = move |query: AuditQuery| {
+            let mut all_pages = AuditQuery { before: None, ..query };
+            let headers = take_headers(&mut all_pages);
+            let path = if is_csv {
+                format!("/audit/csv{}", filters::write(&AuditCsvQuery::from(all_pages)))
+            } else {
+                format!("/audit/export{}", filters::write(&all_pages))
+            };
+            (path, headers)
+        };
+        let target = move || format!("{}{PREFIX}{}", dom::base(), request(selection.query.get()).0);
+
+        let on_click = move |event: web_sys::MouseEvent| {
+            let (path, headers) = request(selection.query.get_untracked());
+            if headers.is_empty() {
+                return;
+            }
+
+            event.prevent_default();
+            leptos::task::spawn_local(async move {
+                let result = fetch::download(&path, &headers).await;
+                // Excel needs the byte order mark.
+                let mark = if is_csv { "\u{feff}" } else { "" };
+                match &result {
+                    Ok(text) => dom::save_file(file, &format!("{mark}{text}")),
+                    Err(failure) => selection.app.check_session(failure),
+                }
+                // The page may be gone by now.
+                let _is_gone = failure.try_set(result.err());
+            });
+        };
+        view! { <a href=target download=file on:click=on_click>{text}</a> }
+    };
+
+    view! {
+        <p class="lead">
+            {link("Export as CSV", "latchkey-audit.csv", true)}" · "
+            {link("Export as JSON lines", "latchkey-audit.jsonl", false)}
+        </p>
+        {live(move || failure.get().map(|failure| view! { <FailureAlert failure /> }))}
     }
 }
 
@@ -64,12 +152,13 @@ async fn load_page(query: AuditQuery) -> fetch::ApiResult<(AuditQuery, AuditPage
     let wants_keys = query.subject.is_some() || query.bulk_change.is_some();
     let grouped = Some(query.grouped.unwrap_or(!wants_keys));
     let mut request = AuditQuery { grouped, ..query.clone() };
+    let headers = take_headers(&mut request);
     let mut page = AuditPage { entries: Vec::new(), next: None };
 
     // The server looks at a limited number of entries for each page. If none of them matches the
     // filters, the page is empty although older pages may have matches.
     for _ in 0..EMPTY_PAGES_MAX {
-        page = fetch::get(&format!("/audit{}", filters::write(&request))).await?;
+        page = fetch::get_with(&format!("/audit{}", filters::write(&request)), &headers).await?;
         request.before = page.next;
         if page.next.is_none() || !page.entries.is_empty() {
             break;
@@ -80,9 +169,14 @@ async fn load_page(query: AuditQuery) -> fetch::ApiResult<(AuditQuery, AuditPage
 }
 
 #[component]
-fn Filters(app: App, query: Memo<AuditQuery>) -> impl IntoView {
+fn Filters(selection: Selection) -> impl IntoView {
+    let query = selection.query;
     let first_page = move || AuditQuery { before: None, ..query.get_untracked() };
-    let show = move |query: AuditQuery| app.set_query(&filters::write(&query));
+    let show = move |query: AuditQuery| selection.show(query);
+    let set_subject = move |text| {
+        show(AuditQuery { subject: None, ..first_page() });
+        selection.typed.set(given(text));
+    };
 
     let mut actions = vec![Choice::new("", "Any")];
     actions.extend(Action::all().map(|action| Choice::new(action.name(), words::action(action))));
@@ -100,7 +194,7 @@ fn Filters(app: App, query: Memo<AuditQuery>) -> impl IntoView {
     let clear = move || {
         (query.get() != AuditQuery::default()).then(|| {
             view! {
-                <button type="button" class="quiet" on:click=move |_| app.set_query("")>
+                <button type="button" class="quiet" on:click=move |_| selection.clear()>
                     "Clear filters"
                 </button>
             }
@@ -124,7 +218,7 @@ fn Filters(app: App, query: Memo<AuditQuery>) -> impl IntoView {
             <TextField
                 label="Label, key or token"
                 value=move || query.get().subject.unwrap_or_default()
-                on_change=move |text| show(AuditQuery { subject: given(text), ..first_page() })
+                on_change=set_subject
             />
             <TextField
                 label=fields::FIRST_DAY
@@ -149,15 +243,14 @@ fn hidden_filters(query: &AuditQuery) -> Option<AnyView> {
         (None, Some(_)) => "older entries",
         (None, None) => return None,
     };
-    let all = AuditQuery { bulk_change: None, before: None, ..query.clone() };
-    let all = href(&Route::Audit, &filters::write(&all));
+    let all = address(AuditQuery { bulk_change: None, before: None, ..query.clone() });
     let line =
         view! { <p id="shown">"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> };
     Some(line.into_any())
 }
 
 /// The table with a link to older entries, or the reason why there is nothing to show.
-fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
+fn entries(selection: Selection, query: &AuditQuery, page: &AuditPage) -> AnyView {
     let acts = acts(&page.entries, query);
     if acts.is_empty() && *query == AuditQuery::default() {
         let detail = "Actions by operators, such as releasing a key, appear here.";
@@ -165,7 +258,7 @@ fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
     }
     if acts.is_empty() && page.next.is_none() {
         let clear = view! {
-            <button type="button" on:click=move |_| app.set_query("")>"Clear filters"</button>
+            <button type="button" on:click=move |_| selection.clear()>"Clear filters"</button>
         };
         let detail = "Change or clear the filters to see more.";
         return view! {
@@ -174,10 +267,10 @@ fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
         .into_any();
     }
 
-    let rows = acts.iter().map(|act| row(app, query, act)).collect_view();
+    let rows = acts.iter().map(|act| row(selection.app, query, act)).collect_view();
     let older = page.next.map(|before| {
-        let query = filters::write(&AuditQuery { before: Some(before), ..query.clone() });
-        view! { <a class="button" href=href(&Route::Audit, &query)>"Older entries"</a> }
+        let address = address(AuditQuery { before: Some(before), ..query.clone() });
+        view! { <a class="button" href=address>"Older entries"</a> }
     });
     let heads = ["When", "User", "Action", "Key or token", "Result", "Reason"];
     view! {
@@ -219,7 +312,7 @@ fn subject(query: &AuditQuery, entry: &AuditEntry) -> AnyView {
             before: None,
             ..query.clone()
         };
-        let address = href(&Route::Audit, &filters::write(&ungrouped));
+        let address = address(ungrouped);
         return view! { <a href=address>{words::keys(key_count).into_any()}</a> }.into_any();
     }
 

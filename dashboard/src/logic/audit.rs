@@ -23,6 +23,16 @@ pub enum End {
     Elsewhere,
 }
 
+/// `query` as an address may have it. A subject that you have typed may be a client's key, so it
+/// stays in the page's memory.
+#[must_use]
+pub fn without_typed_subject(mut query: AuditQuery) -> AuditQuery {
+    if query.subject_in_header.take().is_some() {
+        query.subject = None;
+    }
+    query
+}
+
 /// The acts among a page's `entries`, the latest first. An intent only becomes an act of its own if
 /// its outcome is not on this page.
 #[must_use]

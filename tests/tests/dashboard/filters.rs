@@ -7,6 +7,7 @@ use latchkey_tests::stage::{Options, Setup, StoreKind};
 use latchkey_tests::wait::until;
 use serde_json::json;
 
+use super::headlines::KEEP_FILE;
 use super::looks::is_readable;
 use super::questions::command_line;
 use super::stand::{Seat, held_once, prove, prove_with, with_labels};
@@ -140,11 +141,9 @@ async fn the_audit_log_finds_a_key_by_each_name_and_a_decision_leads_to_only_its
         anna.until("the address has the action", "location.search === '?action=release'").await?;
         has_texts(&anna, keys, &["invoice1"]).await?;
 
-        let keep_file = "{ const create = URL.createObjectURL;
-            URL.createObjectURL = blob => (window.saved = blob, create(blob)); }";
-        anna.evaluate(keep_file).await?;
+        anna.evaluate(KEEP_FILE).await?;
         anna.click_named(".lead a", "Export as CSV").await?;
-        let file = anna.until("the file is saved", "window.saved?.text()").await?.to_string();
+        let file = anna.until("the file is saved", "window.file?.text()").await?.to_string();
         ensure!(file.contains("invoice1") && !file.contains("invoice2"), "{file}");
 
         let listed = command_line(&visit.url, &anna.token, &["audit", "--subject", "key-1"])?;

@@ -11,7 +11,8 @@ use super::stand::{Seat, prove, prove_with};
 const HEADLINE: &str = ".state-line .badge";
 
 /// A download leaves the page, where the test cannot follow it. So the page keeps the file instead.
-const KEEP_FILE: &str = "URL.createObjectURL = file => { window.file = file; return '' };
+pub(super) const KEEP_FILE: &str =
+    "URL.createObjectURL = file => { window.file = file; return '' };
     HTMLElement.prototype.click = () => {}; true";
 
 async fn has_no_release_button(seat: &Seat) -> anyhow::Result<()> {

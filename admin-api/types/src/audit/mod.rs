@@ -9,6 +9,15 @@ use crate::keys::HeaderLine;
 use crate::keys::operations::{OperationOutcome, SeenKey};
 pub use action::Action;
 
+/// The header with the filter `subject`, if the query has `subject_in_header`.
+pub const SUBJECT_HEADER: &str = "latchkey-subject";
+
+/// The value of [`SUBJECT_HEADER`] for `subject`.
+#[must_use]
+pub fn subject_header(subject: &str) -> String {
+    subject.bytes().map(|byte| format!("%{byte:02X}")).collect()
+}
+
 /// Whether an entry was written before or after the action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -161,6 +170,10 @@ pub struct AuditQuery {
     /// that the service got, a key's label, or a word of that label work too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// If true, the header `Latchkey-Subject` has the `subject`, percent-encoded. Use it for a client's key,
+    /// because proxies log addresses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject_in_header: Option<bool>,
     /// Only the entries of one bulk change. A `grouped` list has this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bulk_change: Option<String>,
@@ -202,6 +215,10 @@ pub struct AuditCsvQuery {
     /// Only decisions about this key, label or token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// If true, the header `Latchkey-Subject` has the `subject`, percent-encoded. Use it for a client's key,
+    /// because proxies log addresses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject_in_header: Option<bool>,
     /// Only the decisions of one bulk change. A `grouped` list of the audit log has this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bulk_change: Option<String>,
@@ -215,7 +232,15 @@ pub struct AuditCsvQuery {
 
 impl From<AuditQuery> for AuditCsvQuery {
     fn from(query: AuditQuery) -> Self {
-        let AuditQuery { actor, people, action, subject, bulk_change, from, to, .. } = query;
-        Self { actor, people, action, subject, bulk_change, from, to }
+        Self {
+            actor: query.actor,
+            people: query.people,
+            action: query.action,
+            subject: query.subject,
+            subject_in_header: query.subject_in_header,
+            bulk_change: query.bulk_change,
+            from: query.from,
+            to: query.to,
+        }
     }
 }

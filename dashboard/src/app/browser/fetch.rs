@@ -14,11 +14,15 @@ use crate::logic::failure::Failure;
 /// The timeout in ms. A server that hangs must not look healthy.
 const TIMEOUT_MS: u32 = 15_000;
 
-/// The timeout of [`upload`] in ms. The server has to match a whole file with all open keys.
+/// The timeout for files, in ms. The server has to match a whole file with all open keys, or read a
+/// whole log.
 const FILE_TIMEOUT_MS: u32 = 120_000;
 
 /// The result of a request.
 pub(crate) type ApiResult<T> = Result<T, Failure>;
+
+/// A header's name and value.
+pub(crate) type Header = (&'static str, String);
 
 /// A response whose body is not parsed yet.
 struct RawResponse {
@@ -28,17 +32,28 @@ struct RawResponse {
 
 /// Sends a GET request for `path`, which begins below the API's prefix, and parses the JSON.
 pub(crate) async fn get<T: DeserializeOwned>(path: &str) -> ApiResult<T> {
-    read(raw("GET", path, None, TIMEOUT_MS).await?)
+    get_with(path, &[]).await
+}
+
+/// Like [`get`], with more `headers`.
+pub(crate) async fn get_with<T: DeserializeOwned>(path: &str, headers: &[Header]) -> ApiResult<T> {
+    read(raw("GET", path, headers, None, TIMEOUT_MS).await?)
+}
+
+/// The text of the file at `path`, without a byte order mark.
+pub(crate) async fn download(path: &str, headers: &[Header]) -> ApiResult<String> {
+    let RawResponse { status, text } = raw("GET", path, headers, None, FILE_TIMEOUT_MS).await?;
+    if status == 200 { Ok(text) } else { Err(Failure::read(status, &text)) }
 }
 
 /// Posts `body` as JSON to `path`, and parses the response.
 pub(crate) async fn post<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
-    read(raw("POST", path, Some(&json(body)), TIMEOUT_MS).await?)
+    read(raw("POST", path, &[], Some(&json(body)), TIMEOUT_MS).await?)
 }
 
 /// Like [`post`] with a longer timeout, for a `body` that holds a file or many keys.
 pub(crate) async fn upload<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
-    read(raw("POST", path, Some(&json(body)), FILE_TIMEOUT_MS).await?)
+    read(raw("POST", path, &[], Some(&json(body)), FILE_TIMEOUT_MS).await?)
 }
 
 /// `body` as JSON. Bodies consist of texts, numbers and lists, so this cannot fail.
@@ -48,7 +63,7 @@ fn json(body: &impl Serialize) -> String {
 
 /// Ends the session.
 pub(crate) async fn sign_out() -> ApiResult<()> {
-    let RawResponse { status, text } = raw("DELETE", "/session", None, TIMEOUT_MS).await?;
+    let RawResponse { status, text } = raw("DELETE", "/session", &[], None, TIMEOUT_MS).await?;
     if status == 204 { Ok(()) } else { Err(Failure::read(status, &text)) }
 }
 
@@ -64,11 +79,13 @@ fn read<T: DeserializeOwned>(RawResponse { status, text }: RawResponse) -> ApiRe
 async fn raw(
     method: &str,
     path: &str,
+    more_headers: &[Header],
     body: Option<&str>,
     timeout_ms: u32,
 ) -> ApiResult<RawResponse> {
-    let sent =
-        send(method, path, body, timeout_ms).await.and_then(|sent| sent.dyn_into::<Response>());
+    let sent = send(method, path, more_headers, body, timeout_ms)
+        .await
+        .and_then(|sent| sent.dyn_into::<Response>());
     let response = sent.map_err(|_| Failure::Unreachable)?;
 
     let text = response.text().map_err(|_| Failure::Unreachable)?;
@@ -81,11 +98,15 @@ async fn raw(
 async fn send(
     method: &str,
     path: &str,
+    more_headers: &[Header],
     body: Option<&str>,
     timeout_ms: u32,
 ) -> Result<JsValue, JsValue> {
     let headers = Headers::new()?;
     headers.set("accept", "application/json")?;
+    for (name, value) in more_headers {
+        headers.set(name, value)?;
+    }
     // Requests keep a session alive, and pages poll all the time. This header exempts a request, so
     // that the session of an unattended tab expires.
     if super::activity::is_idle() {

@@ -1,7 +1,9 @@
 //! `latchkey audit` without a subcommand: lists or exports the log.
 
 use latchkey_api::Named as _;
-use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, AuditPage, AuditQuery, Phase};
+use latchkey_api::audit::{
+    Action, AuditCsvQuery, AuditEntry, AuditPage, AuditQuery, Phase, SUBJECT_HEADER, subject_header,
+};
 use latchkey_api::keys::{doubts, is_identity};
 
 use super::AuditArguments;
@@ -20,19 +22,26 @@ const REASON_SHOWN: usize = 60;
 const ENTRIES: usize = 100;
 
 pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
-    let client = Client::new(&arguments.server)?;
-    let query = AuditQuery {
+    let mut client = Client::new(&arguments.server)?;
+    let mut query = AuditQuery {
         actor: arguments.actor.clone(),
         people: arguments.people.then_some(true),
         action: arguments.action,
         subject: arguments.subject.clone(),
         from: arguments.days.first(),
         to: arguments.days.to.clone(),
+        subject_in_header: None,
         bulk_change: None,
         grouped: None,
         before: arguments.before,
         limit: arguments.limit,
     };
+
+    // Any other text may be a client's key, which must not be in an address.
+    if let Some(subject) = query.subject.take_if(|subject| !is_id(subject)) {
+        client.set_header(SUBJECT_HEADER, subject_header(&subject));
+        query.subject_in_header = Some(true);
+    }
 
     if arguments.csv {
         return print_csv(&client, "/audit/csv", &AuditCsvQuery::from(query));
@@ -58,6 +67,13 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
         None => format!("{count} {entries}.\n"),
     });
     Ok(())
+}
+
+/// Whether `text` is an identity or a token's id, or the beginning that lists show of them.
+fn is_id(text: &str) -> bool {
+    let is_short_id =
+        (8..=12).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_short_id || is_identity(text)
 }
 
 /// Asks for pages until it has the wanted number of entries, or the log ends. The server looks at a

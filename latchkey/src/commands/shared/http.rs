@@ -37,6 +37,8 @@ pub(crate) struct Client {
     agent: Agent,
     base: String,
     bearer: String,
+    /// One more header for each GET request.
+    header: Option<(&'static str, String)>,
     json: bool,
 }
 
@@ -64,7 +66,12 @@ impl Client {
             .build();
 
         let bearer = format!("Bearer {token}");
-        Ok(Self { agent: config.new_agent(), base, bearer, json: arguments.json })
+        Ok(Self { agent: config.new_agent(), base, bearer, header: None, json: arguments.json })
+    }
+
+    /// Sends this header with each GET request.
+    pub(crate) fn set_header(&mut self, name: &'static str, value: String) {
+        self.header = Some((name, value));
     }
 
     /// The server's address, without a final slash.
@@ -158,7 +165,10 @@ impl Client {
     }
 
     fn send_get(&self, path: &str, query: &impl Serialize) -> Result<Response<Body>, Failure> {
-        let request = self.agent.get(self.url(path)).header("authorization", &self.bearer);
+        let mut request = self.agent.get(self.url(path)).header("authorization", &self.bearer);
+        if let Some((name, value)) = &self.header {
+            request = request.header(*name, value);
+        }
         let sent = request.query_pairs(pairs(query)).call();
         sent.map_err(|why| self.failed(&why))
     }
