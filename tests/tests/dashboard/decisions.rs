@@ -42,7 +42,8 @@ async fn an_order_number_leads_to_a_recorded_result_in_five_clicks() {
         four_stuck_keys(act, visit).await?;
         let anna = visit.sign_in(act, "operator", "/").await?;
         anna.click_named("button span", "Search").await?;
-        anna.type_keys("7012").await?;
+        anna.sees("dialog[open] input[name=find]").await?;
+        anna.write(STUCK[1]).await?;
         anna.click_named("dialog[open] button", "Find").await?;
         reads_what_happened(&anna).await?;
         anna.click("button[data-act=resolve]").await?;
@@ -61,7 +62,9 @@ async fn an_order_number_leads_to_a_recorded_result_without_a_mouse() {
         four_stuck_keys(act, visit).await?;
         let anna = visit.sign_in(act, "operator", "/").await?;
         anna.is_live().await?;
-        anna.type_keys(&format!("/{}", STUCK[1])).await?;
+        anna.press("/").await?;
+        anna.sees("dialog[open] input[name=find]").await?;
+        anna.write(STUCK[1]).await?;
         anna.press("Enter").await?;
         reads_what_happened(&anna).await?;
         // The heading has the focus. The button is a few steps behind it.
