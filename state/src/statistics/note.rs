@@ -70,6 +70,8 @@ pub(crate) struct Who {
     pub(crate) is_not_done_without_error: bool,
     /// Whether a response leaves the outcome unknown, and is no 4xx.
     is_unknown_without_4xx: bool,
+    /// Whether a gateway takes back a claim whose reply it never got.
+    is_withdrawal: bool,
     /// After a mismatch, the parts in which the request differs.
     pub(crate) differences: Vec<String>,
 }
@@ -164,6 +166,7 @@ impl CountedOperation {
             error_status,
             is_not_done_without_error: is_not_done_without_error(Err(fail)),
             is_unknown_without_4xx: is_unknown_without_4xx(Err(fail)),
+            is_withdrawal: fail.fence.is_none(),
             ..Who::of(identity, &fail.subject)
         };
         Self::Fail { who, upstream_failure: upstream_failure(fail) }
@@ -247,6 +250,7 @@ impl Who {
             status_for_retries: None,
             is_not_done_without_error: false,
             is_unknown_without_4xx: false,
+            is_withdrawal: false,
             differences: Vec::new(),
         }
     }
@@ -369,6 +373,13 @@ impl Note {
         let what = self.what?;
         match &self.counted {
             CountedOperation::Claim(who) => Some((who, what)),
+            // The claim was granted, and so has counted as an attempt. That is no failure of the
+            // upstream, but the request did not reach it.
+            CountedOperation::Fail { who, .. }
+                if who.is_withdrawal && what == Statistic::Failures =>
+            {
+                Some((who, Statistic::NotSent))
+            }
             CountedOperation::Complete { who, upstream_failure }
             | CountedOperation::Fail { who, upstream_failure } => Some((who, (*upstream_failure)?)),
             CountedOperation::Other => None,

@@ -2,11 +2,11 @@
 
 use axum::body::Body;
 use axum::http::Request;
-use latchkey_core::operation::FilterEvent;
+use latchkey_core::operation::{Fail, FailKind, FilterEvent, Reply};
 use latchkey_core::record::OnAmbiguous;
 use serde_json::json;
 
-use crate::tests::world::{Response, SECOND_US, World, claim, identity};
+use crate::tests::world::{Response, SECOND_US, World, claim, fail, identity};
 
 const DAY_US: u64 = 24 * 60 * 60 * SECOND_US;
 
@@ -24,6 +24,20 @@ async fn again(world: &World, name: &str, times: u8, digest: Option<u8>) {
 
 pub(crate) async fn visit(world: &World, path: &str) -> Response {
     world.send(Request::get(path).header("host", "localhost").body(Body::empty()).unwrap()).await
+}
+
+#[tokio::test]
+async fn a_claim_that_its_gateway_has_withdrawn_does_not_count_as_run() {
+    let world = World::start().await;
+    let claim = claim("reply-lost", OnAmbiguous::Hold, 1);
+    let replies = world.gateway(vec![FilterEvent::Claim(claim.clone())]).await;
+    let [Reply::Claimed(claimed)] = &replies[..] else { panic!("{replies:?}") };
+    let ticket = claim.ticket(claimed.clone());
+    let withdrawal = Fail { fence: None, status: None, ..fail(&ticket, FailKind::NeverSent) };
+    world.gateway(vec![FilterEvent::Fail(withdrawal)]).await;
+
+    let report = world.get("/report?client=acme").await["markdown"].to_string();
+    assert!(report.contains(" 0 ran,") && report.contains(" 1 did not reach"), "{report}");
 }
 
 #[tokio::test]
