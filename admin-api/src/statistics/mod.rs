@@ -80,7 +80,7 @@ impl StatisticsReader {
         to_s: Option<u64>,
     ) -> ApiResult<(Width, Range<u64>)> {
         let (from_s, to_s) = (from_s.unwrap_or(0), to_s.unwrap_or(u64::MAX));
-        if from_s >= to_s {
+        if from_s > to_s {
             return Err(ApiError::new(Code::BadRequest, "to_s: use a time after from_s."));
         }
 

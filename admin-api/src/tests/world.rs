@@ -165,7 +165,7 @@ impl World {
         };
         let report = Observations {
             namespace: "prod".to_owned(),
-            id: result.into(),
+            id: self.clock.now().0.to_be_bytes().into(),
             results: Some(ResultReport { counts: vec![count], ..ResultReport::default() }),
             ..Observations::default()
         };

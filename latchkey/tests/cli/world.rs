@@ -144,7 +144,8 @@ impl World {
     }
 
     pub(crate) fn finish(&self, key: &str, ticket: Ticket, status: u16) {
-        let outcome = Sealed { status, kind: FinalKind::of(status, None), ..Sealed::default() };
+        let kind = FinalKind::of(status, None);
+        let outcome = Sealed { status, kind, text: vec![7; 100], ..Sealed::default() };
         self.filter(key, FilterEvent::Complete { ticket, outcome });
     }
 

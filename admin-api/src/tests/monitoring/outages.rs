@@ -58,6 +58,9 @@ async fn second(
             ends.push(FilterEvent::Complete { ticket, outcome: outcome(&name) });
         }
     }
+    if !is_down && !ends.is_empty() {
+        world.report_results("executed", ends.len() as u64).await;
+    }
     world.gateway(ends).await;
     world.endpoint.flush(false).await.unwrap();
     world.clock.advance(SECOND_US);

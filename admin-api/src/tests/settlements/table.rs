@@ -67,7 +67,7 @@ async fn a_long_table_begins_with_its_problems_and_counts_the_rows_that_it_leave
     assert_eq!(preview["rows"][0]["line"], 602);
     assert_eq!(preview["rows"].as_array().unwrap().len(), 500);
     assert_eq!(preview["rows_left_out"], 101);
-    let counts = json!([{ "action": "check", "rows": 1 }, { "action": "resolve", "rows": 600 }]);
+    let counts = json!([{ "action": "check", "rows": 1, "proposals": 0 }, { "action": "resolve", "rows": 600, "proposals": 0 }]);
     assert_eq!(preview["actions"], counts);
 }
 

@@ -94,7 +94,14 @@ fn check_xml(text: &str) -> Result<(), String> {
             Event::Eof if depth > 0 => return Err("an element is not closed".to_owned()),
             Event::Eof if roots != 1 => return Err("it needs exactly one root element".to_owned()),
             Event::Eof => return Ok(()),
-            _ => {}
+            Event::Empty(_)
+            | Event::Text(_)
+            | Event::CData(_)
+            | Event::Comment(_)
+            | Event::Decl(_)
+            | Event::PI(_)
+            | Event::DocType(_)
+            | Event::GeneralRef(_) => {}
         }
     }
 }
