@@ -64,8 +64,18 @@ impl Evidence {
         let Some(&last_s) = down_buckets.last() else { return true };
 
         let gap_s = next_s - last_s;
+        if gap_s <= WORKING_S {
+            return true;
+        }
         if attempts.has_worked(&(last_s..next_s)) {
-            return gap_s <= WORKING_S;
+            return false;
+        }
+
+        // With little traffic, one failure makes a bucket down although it has a success. The few
+        // failures before that success are no part of a later outage.
+        let is_outage = || self.outage(rule, attempts, down_buckets).is_some();
+        if attempts.successes.sum(&(last_s + STEP_S..next_s + STEP_S)) > 0 && !is_outage() {
+            return false;
         }
 
         let just_before_next_s = next_s - 1;
@@ -75,7 +85,7 @@ impl Evidence {
 
         // No silence ends an outage. But one failure in the night does not begin the outage of the
         // next morning.
-        self.outage(rule, attempts, down_buckets).is_some() && !is_latchkey(rule)
+        is_outage() && !is_latchkey(rule)
     }
 
     /// The outage in these `down_buckets`, unless it was too small for customers to feel.

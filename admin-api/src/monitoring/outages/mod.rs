@@ -35,6 +35,9 @@ const CLIENTS_MAX: usize = 10;
 
 /// A client has given up if it has not retried for this long.
 const RECENT_MINUTES: u64 = 2;
+/// An attempt that began this long before an outage may have timed out in it.
+const SLOW_S: u64 = 60;
+
 /// How many of a client's keys are checked for retries.
 const SAMPLE: usize = 16;
 
@@ -81,7 +84,7 @@ pub(super) async fn describe(
     let mut keys = vec![Vec::new(); outages.len()];
     for key in open.within(scope).filter(|key| has_failed(key) && !key.asking) {
         // A key belongs to the last outage that it has met.
-        if let Some(index) = outages.iter().position(|outage| has_met(key, outage)) {
+        if let Some(index) = outages.iter().position(|outage| is_left_by(key, outage)) {
             keys[index].push(key);
         }
     }
@@ -106,8 +109,7 @@ pub(super) async fn describe(
         let after_us = latest_older_attempt_us(&outage, open.within(scope));
         let own_attempts_us =
             keys.iter().filter(|key| is_own(key, &outage)).map(|key| key.attempt_at_us);
-        let (attempts_us, left_out): (Vec<_>, Vec<_>) =
-            own_attempts_us.partition(|&at_us| at_us > after_us);
+        let attempts_us = Vec::from_iter(own_attempts_us.filter(|&at_us| at_us > after_us));
         outage.keys_from_us = attempts_us.iter().min().copied();
         outage.keys_until_us = attempts_us.iter().max().copied();
 
@@ -123,7 +125,7 @@ pub(super) async fn describe(
         let pace = if has_pace { last_minute.re_executions } else { 0 };
 
         outage.summary = summary::sentences(&outage, pace);
-        outage.summary.extend(summary::left_out(left_out.len() as u64));
+        outage.summary.extend(summary::left_out((keys.len() - attempts_us.len()) as u64));
         outages.push(outage);
     }
     Ok(OutageList { outages, total })
@@ -152,6 +154,12 @@ fn has_met(key: &KeySummary, outage: &Outage) -> bool {
     key.rule == outage.rule
         && key.created_at_us / 1_000_000 < outage.to_s
         && counted_by_s >= outage.from_s
+}
+
+/// Whether `outage` has left `key` open. An older key that was only released meanwhile is not.
+fn is_left_by(key: &KeySummary, outage: &Outage) -> bool {
+    let is_recent = key.attempt_at_us / 1_000_000 + SLOW_S >= outage.from_s;
+    is_own(key, outage) || (has_met(key, outage) && is_recent)
 }
 
 fn is_own(key: &KeySummary, outage: &Outage) -> bool {

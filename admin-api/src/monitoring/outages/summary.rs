@@ -78,9 +78,9 @@ fn stuck(Outage { stuck, .. }: &Outage) -> Option<String> {
 pub(super) fn left_out(keys: u64) -> Option<String> {
     (keys > 0).then(|| {
         format!(
-            "The link to its keys leaves out {}, which began before a stuck key of another \
-             incident. Look under Keys.",
-            many(keys, "slow request")
+            "The link to its keys leaves out {}, whose last attempts lie outside its period. \
+             Look under Keys.",
+            many(keys, "key")
         )
     })
 }

@@ -7,6 +7,7 @@ use latchkey_core::record::OnAmbiguous;
 use latchkey_state::StoreClock;
 use serde_json::json;
 
+use crate::tests::keys::approvals::change;
 use crate::tests::world::{SECOND_US, World, claim, fail, outcome};
 
 /// A claim under a budget of one retry a second for each client.
@@ -194,7 +195,48 @@ async fn an_outage_leads_to_slow_attempts_that_wait_for_a_retry_but_not_past_an_
     let period = format!("from_us={}&until_us={}", query.from_us.unwrap(), query.until_us.unwrap());
     assert_eq!(world.get(&format!("/keys?{period}")).await["total"], 12);
     let summary = outages(&world).await.outages[0].summary.join(" ");
-    assert!(summary.contains("leaves out 1 slow request"), "{summary}");
+    assert!(summary.contains("leaves out 1 key"), "{summary}");
+}
+
+/// Holds `number` new keys, as a failing service does.
+async fn fail_requests(world: &World, name: &str, number: usize) {
+    for nth in 0..number {
+        let claim = claim(&format!("{name}-{nth}"), OnAmbiguous::Hold, 1);
+        let reply = world.gateway(vec![FilterEvent::Claim(claim.clone())]).await.remove(0);
+        let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
+        let failure = fail(&claim.ticket(claimed), FailKind::Ambiguous);
+        world.gateway(vec![FilterEvent::Fail(failure)]).await;
+    }
+    world.endpoint.flush(false).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_few_failures_before_a_success_are_no_part_of_the_next_outage() {
+    let world = World::start().await;
+    fail_requests(&world, "earlier", 2).await;
+    world.clock.advance(120 * SECOND_US);
+
+    let from_s = world.clock.now().0 / SECOND_US;
+    second(&world, vec![("paid".to_owned(), 1)], false, &mut Log::default()).await;
+    fail_requests(&world, "beside-the-success", 1).await;
+    world.report_results("executed", 1).await;
+    world.clock.advance(40 * SECOND_US);
+    fail_requests(&world, "outage", 12).await;
+
+    let outage = outages(&world).await.outages.remove(0);
+    assert_eq!((outage.from_s, outage.stuck), (from_s, 13));
+}
+
+#[tokio::test]
+async fn an_older_key_that_is_released_during_an_outage_is_not_one_of_its_keys() {
+    let world = World::start().await;
+    world.hold("a").await;
+    world.clock.advance(3_600 * SECOND_US);
+    fail_requests(&world, "outage", 12).await;
+    assert_eq!(change(&world, "release", json!({})).await, "released");
+
+    let outage = outages(&world).await.outages.remove(0);
+    assert_eq!((outage.stuck, outage.waiting, outage.clients[0].keys), (12, 0, 12));
 }
 
 #[tokio::test]
