@@ -17,7 +17,7 @@ use super::keys::doubts;
 use super::widgets::badges::Badge;
 use super::widgets::fields::{Choice, SelectField, TextField};
 use super::widgets::live::live;
-use super::widgets::notices::{Empty, FailureAlert};
+use super::widgets::notices::{Empty, FailureAlert, showing};
 use super::widgets::page::{PageContent, part};
 use super::widgets::status::PageHeader;
 use super::widgets::table::Table;
@@ -244,9 +244,7 @@ fn hidden_filters(query: &AuditQuery) -> Option<AnyView> {
         (None, None) => return None,
     };
     let all = address(AuditQuery { bulk_change: None, before: None, ..query.clone() });
-    let line =
-        view! { <p id="shown">"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> };
-    Some(line.into_any())
+    Some(showing(name.to_owned(), all))
 }
 
 /// The table with a link to older entries, or the reason why there is nothing to show.

@@ -16,8 +16,17 @@ const SUBMIT: &str = "dialog[open] button[type=submit]";
 const COUNT_POSTS: &str = "window.posts = 0; window.realFetch = fetch;
     window.fetch = request => { posts += request.method === 'POST'; return realFetch(request) }; 0";
 
-/// Lets the page's clock jump by ten minutes. A response can set it right, so repeat that.
-const LATER: &str = "(now => Date.now = () => now + 600e3)(Date.now())";
+/// Adds `laterUs` to the browser's time, and to the store's time in each response, by which the page
+/// sets its clock. The server's events have that time too, so the page has to poll.
+const SHIFT_TIME: &str = r#"delete window.EventSource; window.laterUs = 0;
+    window.realNow = Date.now;
+    Date.now = () => realNow() + laterUs / 1000;
+    window.realFetch = fetch;
+    window.fetch = async request => {
+        const response = await realFetch(request);
+        const shift = (_, now) => `"now_us":${+now + laterUs}`;
+        return new Response((await response.text()).replace(/"now_us":(\d+)/g, shift) || null, response);
+    }; 0"#;
 
 /// Waits until the page has drawn what the last input has caused.
 async fn draws(seat: &Seat) -> anyhow::Result<()> {
@@ -203,27 +212,31 @@ async fn an_open_dialog_allows_a_release_once_the_wait_has_ended() {
             act.send(&pay("/payments/commit-then-close", name)).await?;
         }
         visit.hold(act, Client::Acme, "payments", "ready").await?;
-        let anna = visit.sign_in(act, "operator", "/in-flight").await?;
-        let later = async |selector: &str| {
-            let look = format!("{LATER} && !!document.querySelector('{selector}')");
-            anna.until("the wait has ended", &look).await
+        let sign_in = async || {
+            let seat = visit.arrive(act, "operator", "/in-flight").await?;
+            seat.evaluate(SHIFT_TIME).await?;
+            seat.sign_in().await?;
+            seat.lists(3).await?;
+            anyhow::Ok(seat)
         };
 
-        anna.lists(3).await?;
+        let anna = sign_in().await?;
         anna.click("#stuck-groups li button").await?;
         anna.fill(REASON_FIELD, "not at the bank").await?;
         anna.sees_named(&format!("{SUBMIT}:disabled"), "Release").await?;
-        later(&format!("{SUBMIT}:enabled")).await?;
+        anna.evaluate("laterUs = 600e6").await?;
+        anna.sees(&format!("{SUBMIT}:enabled")).await?;
         anna.sees_named(SUBMIT, "Release up to 2 keys").await?;
         let text = anna.text("dialog[open]").await?;
         ensure!(!text.contains("may still be working"), "{text}");
 
         // A release that can already be confirmed grows only if you say so.
-        anna.reload().await?;
+        let anna = sign_in().await?;
         anna.click("#keys thead input[type=checkbox]").await?;
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
         anna.sees_named(SUBMIT, "Release up to 1 key").await?;
-        later("#ended-waits").await?;
+        anna.evaluate("laterUs = 600e6").await?;
+        anna.sees("#ended-waits").await?;
         ensure!(anna.text(SUBMIT).await? == "Release up to 1 key");
         anna.click("#ended-waits button").await?;
         anna.sees_named(SUBMIT, "Release up to 3 keys").await

@@ -7,6 +7,7 @@ use latchkey_api::access::Me;
 use leptos::prelude::*;
 use web_sys::Storage;
 
+use crate::app::browser::dom::session_storage;
 use crate::app::{App, Who};
 
 /// How the names of all our entries in the tab's storage begin.
@@ -18,7 +19,7 @@ const USER_ENTRY: &str = "latchkey-user";
 /// Shows the dashboard to `me`, who has just signed in.
 pub(crate) fn sign_in(app: App, me: Me) {
     // A browser that denies storage also denies cookies, so nobody has had a session in it.
-    if let Ok(Some(storage)) = window().session_storage() {
+    if let Some(storage) = session_storage() {
         let last_user = storage.get_item(USER_ENTRY).ok().flatten();
         if last_user.is_some_and(|name| name != me.actor) {
             remove_our_entries(&storage);

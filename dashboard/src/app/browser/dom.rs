@@ -15,6 +15,11 @@ pub(crate) fn base() -> String {
     meta("meta[name=latchkey-base]")
 }
 
+/// The storage of this tab, unless the browser denies it.
+pub(crate) fn session_storage() -> Option<Storage> {
+    window().session_storage().ok().flatten()
+}
+
 /// Whether users can sign in with SSO.
 pub(crate) fn has_sso() -> bool {
     meta("meta[name=latchkey-sso]") == "yes"

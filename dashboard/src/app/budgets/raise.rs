@@ -8,7 +8,7 @@ use crate::app::App;
 use crate::app::browser::fetch;
 use crate::app::browser::poll::Poll;
 use crate::app::browser::send_once::send_once;
-use crate::app::widgets::dialog::Dialog;
+use crate::app::widgets::dialog::{CloseButton, Dialog};
 use crate::app::widgets::fields::{ReasonField, whole_number};
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::ChangeFailureAlert;
@@ -118,7 +118,7 @@ fn RaiseForm(raising: Raising, busy: RwSignal<bool>, poll: Poll) -> impl IntoVie
             />
             {live(alert)}
             <div class="buttons">
-                <button type="button" on:click=move |_| raising.open.set(false)>"Cancel"</button>
+                <CloseButton open=raising.open busy text="Cancel" />
                 <button type="submit" class="primary" disabled=move || busy.get()>
                     {live(action)}
                 </button>

@@ -88,7 +88,7 @@ fn Report(app: App, query: Memo<ReportQuery>) -> impl IntoView {
     let (poll, data) = page::load(app, move || query.get(), move |query| load(app, query));
     let confirming = Confirming::new(app);
     let links = page::select(data, |data| Some(data.links.clone()));
-    let is_client_known = page::select(data, |data| data.report.requests > 0);
+    let has_requests = page::select(data, |data| data.report.requests > 0);
     let namespaces = page::select(data, |data| data.report.namespaces.clone());
 
     let languages = Language::all().map(|language| Choice::plain(language.name())).collect();
@@ -114,7 +114,7 @@ fn Report(app: App, query: Memo<ReportQuery>) -> impl IntoView {
             />
             <CopyButton app label="Copy as Markdown" what="the report" text=markdown />
         </div>
-        {app.may_change().then(|| view! { <ShareForm app poll query links is_client_known /> })}
+        {app.may_change().then(|| view! { <ShareForm app poll query links has_requests /> })}
         {live(move || report_links::table(confirming, &links.get()?))}
         <ConfirmDialog confirming poll />
     }

@@ -30,7 +30,7 @@ pub(super) fn ShareForm(
     /// The active links to this report. `None` until the first response.
     links: Memo<Option<Vec<ReportLinkInfo>>>,
     /// Whether the client has sent any request. Otherwise its name is probably misspelt.
-    is_client_known: Memo<bool>,
+    has_requests: Memo<bool>,
 ) -> impl IntoView {
     let reason = RwSignal::new(String::new());
     let busy = RwSignal::new(false);
@@ -74,7 +74,7 @@ pub(super) fn ShareForm(
             "Your last link shows another language or namespace. Create a link for this one.";
         Some(view! { <p class="faint" role="status">{text}</p> }.into_any())
     };
-    let is_client_unknown = move || links.with(Option::is_some) && !is_client_known.get();
+    let is_report_empty = move || links.with(Option::is_some) && !has_requests.get();
 
     view! {
         <form class="acknowledge" on:submit=on_submit>
@@ -83,11 +83,11 @@ pub(super) fn ShareForm(
                 list_id="link-reasons"
                 suggestions=&["For the client's developer, ticket "]
             />
-            <button type="submit" disabled=move || !is_client_known.get()>"Create link"</button>
+            <button type="submit" disabled=move || !has_requests.get()>"Create link"</button>
         </form>
         <div id="link-result" tabindex="-1">
-            <p class="faint" hidden=move || !is_client_unknown()>
-                "An unknown client has no report to share."
+            <p class="faint" hidden=move || !is_report_empty()>
+                "A report without requests cannot be shared."
             </p>
             {live(move || last_failure.get().map(|failure| view! { <FailureAlert failure /> }))}
             {live(new_link)}

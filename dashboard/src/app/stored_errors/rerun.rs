@@ -10,7 +10,7 @@ use crate::app::App;
 use crate::app::browser::poll::Poll;
 use crate::app::browser::send_once::send_once;
 use crate::app::browser::{dom, fetch};
-use crate::app::widgets::dialog::Dialog;
+use crate::app::widgets::dialog::{CloseButton, Dialog};
 use crate::app::widgets::fields::ReasonField;
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::{ChangeFailureAlert, FailureAlert};
@@ -158,7 +158,7 @@ fn RerunForm(rerunning: Rerunning, poll: Poll) -> impl IntoView {
             {live(reason)}
             {live(failure)}
             <div class="buttons">
-                <button type="button" on:click=move |_| rerunning.open.set(false)>"Close"</button>
+                <CloseButton open=rerunning.open busy=rerunning.busy text="Close" />
                 <button type="submit" class="primary">
                     {live(move || if has_keys() { "Run again" } else { "Preview" })}
                 </button>

@@ -9,7 +9,7 @@ use latchkey_api::problem::{Code, Problem};
 use leptos::prelude::*;
 use serde::de::IgnoredAny;
 
-use super::dialog::Dialog;
+use super::dialog::{CloseButton, Dialog};
 use super::fields::ReasonField;
 use super::live::live;
 use super::notices::ChangeFailureAlert;
@@ -141,13 +141,7 @@ fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl
             {needs_reason.then(|| view! { <ReasonField reason list_id="reasons" /> })}
             {live(move || failure.get().map(|failure| view! { <ChangeFailureAlert failure /> }))}
             <div class="buttons">
-                <button
-                    type="button"
-                    disabled=move || busy.get()
-                    on:click=move |_| confirming.open.set(false)
-                >
-                    "Cancel"
-                </button>
+                <CloseButton open=confirming.open busy text="Cancel" />
                 <button type="submit" class=class disabled=is_disabled>{action}</button>
             </div>
         </form>

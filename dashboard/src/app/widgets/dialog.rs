@@ -106,6 +106,20 @@ pub(crate) fn Dialog(
     }
 }
 
+/// Closes a dialog, but not while it is `busy`: the result of its request would be lost.
+#[component]
+pub(crate) fn CloseButton(
+    open: RwSignal<bool>,
+    busy: RwSignal<bool>,
+    text: &'static str,
+) -> impl IntoView {
+    view! {
+        <button type="button" disabled=move || busy.get() on:click=move |_| open.set(false)>
+            {text}
+        </button>
+    }
+}
+
 /// An event on the dialog element itself is outside of its content.
 fn is_outside(event: &web_sys::MouseEvent) -> bool {
     let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());

@@ -3,6 +3,7 @@
 use latchkey_api::keys::operations::REASON_MAX;
 use leptos::prelude::*;
 
+use crate::app::browser::dom::session_storage;
 use crate::app::{App, Who};
 
 /// The label of the filter for the first day.
@@ -125,10 +126,6 @@ pub(crate) fn keep_across_sign_in(app: App, text: RwSignal<String>, storage_key:
             let _ = storage.set_item(storage_key, &text);
         }
     });
-}
-
-fn session_storage() -> Option<web_sys::Storage> {
-    window().session_storage().ok().flatten()
 }
 
 /// The field for the reason that goes into the audit log.

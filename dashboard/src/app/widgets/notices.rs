@@ -33,6 +33,12 @@ pub(crate) fn Notice(
     }
 }
 
+/// Names the filter of a page, with a link to the address that shows `all`.
+pub(crate) fn showing(name: String, all: String) -> AnyView {
+    view! { <p id="shown">"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }
+        .into_any()
+}
+
 /// A failure, with the request's id.
 #[component]
 pub(crate) fn FailureAlert(failure: Failure) -> impl IntoView {

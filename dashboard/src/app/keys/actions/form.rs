@@ -15,6 +15,7 @@ use super::supplied::ResultFields;
 use super::waits::EndedWaits;
 use super::{keep, preview, send};
 use crate::app::App;
+use crate::app::widgets::dialog::CloseButton;
 use crate::app::widgets::fields;
 use crate::app::widgets::fields::ReasonField;
 use crate::app::widgets::live::live;
@@ -96,13 +97,7 @@ pub(super) fn ActionForm(
             {force}
             {live(alert)}
             <div class="buttons">
-                <button
-                    type="button"
-                    disabled=move || acting.busy.get()
-                    on:click=move |_| acting.open.set(false)
-                >
-                    "Cancel"
-                </button>
+                <CloseButton open=acting.open busy=acting.busy text="Cancel" />
                 <button type="submit" class=button_class disabled=is_disabled>
                     {live(button_text)}
                 </button>

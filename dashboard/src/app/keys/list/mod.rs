@@ -251,7 +251,7 @@ impl Page {
     }
 
     /// Opens the dialog for the selected keys, or else for the current row. If `action` is not
-    /// possible, it tells screen readers why.
+    /// possible, an alert says why.
     fn act(self, action: KeyAction) {
         let Some(me) = self.app.me() else { return };
         let mut keys = self.selection.with_untracked(Selection::keys);

@@ -22,10 +22,8 @@ pub(super) fn replays(page: Page, detail: &KeyDetail) -> AnyView {
     let count = count(detail).map(|count| {
         view! {
             <p class="why" id="replays">
-                {count}{last}". "
-                <span class="faint">
-                    "The count is approximate, and includes retries that got only the status."
-                </span>
+                {count}{last}
+                ". The count is approximate, and includes retries that got only the status."
             </p>
         }
     });

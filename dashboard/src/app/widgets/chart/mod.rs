@@ -7,6 +7,7 @@ use latchkey_api::statistics::{By, StatisticsQuery, span_s};
 use leptos::prelude::*;
 
 use super::live::live;
+use super::notices::showing;
 use crate::app::App;
 use crate::app::browser::dom;
 use crate::app::browser::location::href;
@@ -88,9 +89,7 @@ pub(crate) fn ActiveFilters(
         let name = name.get();
         let all = ChartQuery { minutes: query(app).minutes, ..ChartQuery::default() };
         let all = href(&route, &write(&all));
-        (!name.is_empty()).then(|| {
-            view! { <p id="shown">"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }
-        })
+        (!name.is_empty()).then(|| showing(name, all))
     };
     let note = move || note.get().map(|text| view! { <p id="precision" class="faint">{text}</p> });
     view! { {live(line)}{live(note)} }
