@@ -1,6 +1,7 @@
 //! The test's own record of what clients got, and the filters over it.
 
 use std::ops::Range;
+use std::time::UNIX_EPOCH;
 
 pub(super) const RULES: [&str; 3] = ["direct", "orders", "payments"];
 pub(super) const CLIENTS: [&str; 3] = ["carol", "dave", "erin"];
@@ -61,6 +62,10 @@ pub(super) struct Filter {
     pub(super) rule: Option<&'static str>,
     pub(super) client: Option<&'static str>,
     pub(super) time: Option<Range<u64>>,
+}
+
+pub(super) fn now_s() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }
 
 impl Got {
@@ -139,9 +144,10 @@ impl Book {
 
 impl Filter {
     pub(super) fn has(&self, line: &Line) -> bool {
+        let window = now_s() - self.minutes.unwrap_or(15) * 60..u64::MAX;
         self.rule.is_none_or(|rule| rule == line.key.rule)
             && self.client.is_none_or(|client| client == line.key.client)
-            && self.time.as_ref().is_none_or(|time| time.contains(&line.at_s))
+            && self.time.as_ref().unwrap_or(&window).contains(&line.at_s)
     }
 
     /// The address of the page with charts at `path`, with this filter.

@@ -1,9 +1,11 @@
 //! Known traffic, and what each page says about it under each of its filters.
 //!
 //! `traffic` sends seeded requests through real gateways, and notes in a `book` what their clients
-//! got. `pages` counts that book, with none of the product's code, and `screen` reads the browser.
+//! got. `history` adds older ones. `pages` counts that book, with none of the product's code, and
+//! `screen` reads the browser.
 
 mod book;
+mod history;
 mod pages;
 mod screen;
 mod traffic;
@@ -35,21 +37,25 @@ async fn pages_agree_with_the_ledger(store: StoreKind) {
     prove_with(options, set_up, async |act, visit| {
         let address = || act.stage.store().map(|store| store.address()).context("no store");
         let url = match store {
-            StoreKind::Sqlite => None,
-            StoreKind::Redis => Some(format!("redis://{}", address()?)),
+            StoreKind::Sqlite => {
+                format!("sqlite:{}/state/state.sqlite", act.stage.folder().display())
+            }
+            StoreKind::Redis => format!("redis://{}", address()?),
             StoreKind::Postgres => {
-                Some(format!("postgres://postgres@{}/postgres?sslmode=disable", address()?))
+                format!("postgres://postgres@{}/postgres?sslmode=disable", address()?)
             }
         };
+        let older_lines = history::write(&url).await?;
         let mut second = None;
-        if let Some(url) = url {
+        if store != StoreKind::Sqlite {
             second = Some(Side::start(act.stage, "second", &url, set_up).await?);
         }
         let mut gateways = vec![act.gateway()];
         gateways.extend(second.as_mut().map(|side| side.gateway().address()));
 
         let seat = visit.sign_in(act, "viewer", "/gateways").await?;
-        let book = Traffic::new(act, visit, &seat.token, gateways, SEED).send().await?;
+        let mut book = Traffic::new(act, visit, &seat.token, gateways, SEED).send().await?;
+        book.lines.extend(older_lines);
 
         pages::overview(&seat, &book).await?;
         pages::requests(&seat, &book).await?;
@@ -57,7 +63,10 @@ async fn pages_agree_with_the_ledger(store: StoreKind) {
         pages::budgets(&seat, &book).await?;
         pages::missed(&seat, &book).await?;
         pages::open_keys(&seat, &book).await?;
-        pages::decisions(&seat, &book).await
+        pages::decisions(&seat, &book).await?;
+        pages::stored_errors(&seat, &book).await?;
+        pages::replays(act, visit, &seat, &book).await?;
+        pages::reports(&seat, &book).await
     })
     .await;
 }

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
+use latchkey_tests::scenario::Act;
 
 use super::book::{Book, CLIENTS, Filter, Got, Key, Line, RULES};
 use super::screen::{Part, check, counted};
-use crate::stand::Seat;
+use crate::stand::{Seat, Visit};
 
 const OUTCOMES: [&str; 6] =
     ["Succeeded", "Declined", "Not done", "Unknown", "Duplicates stopped", "Other"];
@@ -50,7 +51,7 @@ fn many(number: usize, one: &str, several: &str) -> String {
 }
 
 pub(super) async fn overview(seat: &Seat, book: &Book) -> anyhow::Result<()> {
-    // This table names its own time, which has all traffic.
+    // This table names its own time, which is the last 15 minutes.
     let rules = RULES.map(|rule| {
         let lines = book.lines(&Filter { rule: Some(rule), ..Filter::default() });
         let missed = book.misses.iter().filter(|missed| **missed == rule).count();
@@ -134,8 +135,8 @@ pub(super) async fn rejections(seat: &Seat, book: &Book) -> anyhow::Result<()> {
             Vec::from_iter(lines.iter().filter_map(|line| Some((&line.key, line.got.error()?))));
         let errors =
             counted(rejected.iter().map(|(key, error)| format!("{} | {error}", owner(key))));
-        let keys =
-            counted(rejected.iter().map(|(key, _)| format!("{} | {}", key.name, owner(key))));
+        let named = rejected.iter().filter(|(key, _)| !key.name.is_empty());
+        let keys = counted(named.map(|(key, _)| format!("{} | {}", key.name, owner(key))));
 
         let parts = [
             Part::rows("#conflicts", &[0, 1, 2, 3], conflicts),
@@ -154,7 +155,8 @@ pub(super) async fn budgets(seat: &Seat, book: &Book) -> anyhow::Result<()> {
 
         // The table names its own time. Its numbers are of the last minute, which moves on.
         let mut names = BTreeSet::new();
-        for Line { key, .. } in book.lines(&Filter { time: None, ..filter.clone() }) {
+        for Line { key, .. } in book.lines(&Filter { minutes: None, time: None, ..filter.clone() })
+        {
             names.insert(format!("{}, {}", key.rule, key.client));
             if filter.client.is_none() {
                 names.insert(key.rule.to_owned());
@@ -208,6 +210,53 @@ pub(super) async fn open_keys(seat: &Seat, book: &Book) -> anyhow::Result<()> {
     for round in &book.rounds {
         let query = format!("from_us={}000000&until_us={}000000", round.start, round.end);
         lists(&query, &|line| round.contains(&line.at_s)).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn stored_errors(seat: &Seat, book: &Book) -> anyhow::Result<()> {
+    let declined = book.lines.iter().filter(|line| line.got == Got::Declined);
+    let rows = counted(declined.map(|line| format!("{} demo | 402", line.key.rule)));
+    check(seat, "/stored-errors", &[Part::rows("#stored-errors", &[0, 1, 2], rows)]).await
+}
+
+/// The page of each key that was replayed.
+pub(super) async fn replays(
+    act: &Act<'_>,
+    visit: &Visit,
+    seat: &Seat,
+    book: &Book,
+) -> anyhow::Result<()> {
+    let replayed = Vec::from_iter(book.lines.iter().filter(|line| line.got == Got::Replayed));
+    for lines in replayed.chunk_by(|one, other| one.key == other.key) {
+        let Key { name, client, .. } = &lines[0].key;
+        let found = visit.find(act, &seat.token, client, name).await?;
+        let identity = found["identity"].as_str().context("no identity")?;
+
+        check(seat, &format!("/keys/{identity}"), &[]).await?;
+        let times = many(lines.len(), "time", "times");
+        seat.sees_text("#replays", &format!("Replayed {times}, last ")).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn reports(seat: &Seat, book: &Book) -> anyhow::Result<()> {
+    for client in CLIENTS {
+        let lines = book.lines(&Filter { client: Some(client), ..Filter::default() });
+        let replays = count(&lines, Got::Replayed);
+        let rejected = lines.iter().filter(|line| line.got.error().is_some()).count();
+        let sentences = format!(
+            "you sent {}. {} ran, {replays} got the response to an earlier attempt, and we rejected \
+             {rejected}.",
+            many(lines.len(), "request", "requests"),
+            lines.len() - replays - rejected,
+        );
+
+        check(seat, &format!("/clients?client={client}"), &[]).await?;
+        // A server writes its reports once a minute, which is as long as one wait.
+        if seat.sees_text(".report", &sentences).await.is_err() {
+            seat.sees_text(".report", &sentences).await?;
+        }
     }
     Ok(())
 }

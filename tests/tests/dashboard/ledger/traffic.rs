@@ -14,7 +14,7 @@ use latchkey_tests::scenario::{Act, check_status, pay};
 use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
-use super::book::{Book, CLIENTS, Decision, Got, Key, Line, RULES};
+use super::book::{Book, CLIENTS, Decision, Got, Key, Line, RULES, now_s};
 use crate::stand::Visit;
 
 /// The header that names the client.
@@ -39,10 +39,6 @@ pub(super) struct Traffic<'a> {
     book: Book,
     /// The longest `Retry-After` so far ends before this time, in s.
     may_retry_at_s: u64,
-}
-
-fn now_s() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }
 
 fn request(key: &Key, behaviour: &str) -> Request {
