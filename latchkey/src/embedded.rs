@@ -21,6 +21,6 @@ mod tests {
         // A gzip file ends with the size of its content (RFC 1952, 2.3.1).
         let size = |file: &[u8]| u32::from_le_bytes(*file.last_chunk().unwrap());
         let bytes: u32 = super::DASHBOARD.assets.iter().map(|(_, file)| size(file)).sum();
-        assert!((1..=2_090_000).contains(&bytes), "the dashboard has {bytes} bytes");
+        assert!((1..=2_110_000).contains(&bytes), "the dashboard has {bytes} bytes");
     }
 }

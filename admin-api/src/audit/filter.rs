@@ -81,10 +81,10 @@ impl Filter {
     pub(super) fn has(&self, entry: &AuditEntry) -> bool {
         let Self { query, scope, .. } = self;
         let is_in_scope = *scope == Scope::ALL || scope.covers(&Scope::of([&entry.namespaces]));
-        let is_of_actor = query
-            .actor
-            .as_ref()
-            .is_none_or(|name| entry.actor == *name || entry.proposed_by.as_ref() == Some(name));
+        let is_of_actor = query.actor.as_ref().is_none_or(|name| {
+            let mut people = std::iter::once(&entry.actor).chain(&entry.proposed_by);
+            people.any(|person| person.eq_ignore_ascii_case(name))
+        });
         let is_of_bulk_change = self
             .bulk_change
             .as_ref()

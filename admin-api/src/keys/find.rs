@@ -19,6 +19,7 @@ use latchkey_core::record::Record;
 
 use super::names::{TEXT_MAX, read_key};
 use super::open::{WaitingKeys, open_keys};
+use super::operations::proposal::{self, Proposed};
 use super::view::View;
 use super::{reported, tries, unindexed};
 use crate::Admin;
@@ -236,8 +237,17 @@ async fn summaries(
     identities: BTreeSet<Identity>,
 ) -> ApiResult<Vec<KeySummary>> {
     let read = identities.into_iter().map(async |identity| {
-        let found = admin.driver.bookkeeping().search.record_or_order(identity).await?;
-        ApiResult::Ok(found.map(|(identity, record)| terms.summary(admin, identity, &record)))
+        let search = &admin.driver.bookkeeping().search;
+        let Some((identity, record)) = search.record_or_order(identity).await? else {
+            return ApiResult::Ok(None);
+        };
+
+        let mut summary = terms.summary(admin, identity, &record);
+        if record.terms.second_person && !summary.is_earlier_try && terms.allows(&summary) {
+            let proposed = proposal::read_all(admin, &[(identity, &record)]).await?;
+            Proposed::among(&proposed, identity).show_in(&mut summary);
+        }
+        Ok(Some(summary))
     });
     let read = futures_util::stream::iter(read).buffer_unordered(READ_AT_ONCE);
 

@@ -17,6 +17,7 @@ use latchkey_api::keys::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortB
 use latchkey_api::keys::requests::LeftOutByPath;
 use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
+use latchkey_core::http::syntax::plain_host;
 
 use super::open::{WaitingKeys, open_keys, urgency};
 use crate::Admin;
@@ -132,9 +133,14 @@ fn matches_last_attempt(key: &KeySummary, query: &KeyQuery) -> bool {
         && query.until_us.is_none_or(|until_us| key.attempt_at_us <= until_us)
         && query.status.is_none_or(|status| key.error_status() == Some(status))
         && query.earlier_unknown.is_none_or(|wanted| key.earlier_unknown == wanted)
-        && query.host.as_ref().is_none_or(|host| host.eq_ignore_ascii_case(&key.host))
+        && query.host.as_ref().is_none_or(|host| is_host(host, &key.host))
         && request.has_method(query.method.as_deref())
         && request.compare_path(query.path.as_deref()) == PathMatch::Yes
+}
+
+/// Whether the host that an operator has `typed`, perhaps with a port, is the `stored` one.
+pub(super) fn is_host(typed: &str, stored: &str) -> bool {
+    plain_host(typed.as_bytes()) == stored.as_bytes()
 }
 
 fn left_out_by_path(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> LeftOutByPath {

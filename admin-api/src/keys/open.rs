@@ -225,8 +225,8 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
         for (identity, record) in &page {
             let mut key = view.summary(identity, record);
             let by_pointer = proposed.keys.remove(identity).map(|key| key.proposed);
-            if let Some(proposed) = proposals.remove(identity).or(by_pointer) {
-                proposed.show_in(&mut key);
+            if record.terms.second_person {
+                proposals.remove(identity).or(by_pointer).unwrap_or_default().show_in(&mut key);
             }
             let open = counted.entry(key.namespace.clone()).or_default();
             open.needs_person += u64::from(view.needs_person(record));

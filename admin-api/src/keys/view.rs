@@ -213,6 +213,7 @@ impl<'a> View<'a> {
             has_ask_address: self.needs_decision(record) && self.address(record).is_some(),
             // Proposals are not in the record. Callers that have read them fill this in.
             proposed_by: None,
+            proposed_change: None,
             proposal_id: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
             attempt: record.attempt,

@@ -37,6 +37,7 @@ pub(crate) mod tests {
             ask_address_missing: false,
             has_ask_address: false,
             proposed_by: None,
+            proposed_change: None,
             proposal_id: None,
             attempt: 1,
             attempt_at_us: 1_000,

@@ -36,6 +36,56 @@ fn a_script_withdraws_declines_and_approves_a_proposal_by_its_id() {
 }
 
 #[test]
+fn a_preview_from_before_a_proposal_does_not_approve_it() {
+    for selection in [&["--rule", "payments"][..], &["order-1", "order-2"]] {
+        let world = World::start();
+        for key in ["order-1", "order-2"] {
+            world.hold_after(key, 500);
+            world.retry_under(key, |it| it.second_person = true);
+        }
+        let ben = world.home.token("ben", "operator");
+        let release = [&["keys", "release", "--reason", "checked"], selection].concat();
+        let as_ben = |more: &[&str]| world.run_as(&ben, &[&release, more].concat(), "");
+        let preview = || {
+            let said = as_ben(&["--dry-run"]).ok().err;
+            said.trim().rsplit_once("--previewed ").unwrap().1.to_owned()
+        };
+
+        let before_proposal = preview();
+        world.run(&[&release[..], &["--yes"]].concat()).code(1);
+        let refused = as_ben(&["--yes", "--previewed", &before_proposal]).code(1);
+        assert!(refused.err.contains("changed since the preview"), "{}", refused.err);
+
+        let approved = as_ben(&["--yes", "--previewed", &preview()]).ok();
+        assert_eq!(approved.out.matches("released").count(), 2, "{}", approved.out);
+    }
+}
+
+#[test]
+fn the_preview_of_a_selection_says_which_proposals_it_approves_and_replaces() {
+    let world = World::start();
+    for key in ["paid", "unpaid", "undecided"] {
+        world.hold_after(key, 500);
+        world.retry_under(key, |it| it.second_person = true);
+    }
+    world
+        .run(&["keys", "resolve", "paid", "--status", "201", "--reason", "found", "--yes"])
+        .code(1);
+    world.run(&["keys", "release", "unpaid", "--reason", "not found", "--yes"]).code(1);
+
+    let ben = world.home.token("ben", "operator");
+    let release = ["keys", "release", "--rule", "payments", "--dry-run"];
+    let preview = world.run_as(&ben, &release, "").ok().out;
+    for note in [
+        "(1): anna has proposed to record the status 201. Your change replaces that proposal.",
+        "(1): anna has proposed to let the next retry run. The same change by another operator",
+        "(1): Your change is only a proposal",
+    ] {
+        assert!(preview.contains(note), "{note}: {preview}");
+    }
+}
+
+#[test]
 fn a_link_to_a_report_is_listed_and_revoked_by_its_id_or_by_itself() {
     let world = World::start();
     let share = ["report", "acme", "--namespace", "prod", "--link", "--reason", "ticket 1"];

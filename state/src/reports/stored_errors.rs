@@ -59,7 +59,12 @@ impl StoredStatus {
     /// The sum of the last day. `None` if it has no such response.
     #[must_use]
     pub fn total(&self) -> Option<Tally> {
-        self.hours.values().copied().reduce(Tally::plus)
+        self.hours().reduce(Tally::plus)
+    }
+
+    /// Each hour with such responses, the oldest first.
+    pub fn hours(&self) -> impl Iterator<Item = Tally> {
+        self.hours.values().copied()
     }
 
     /// Adds a `tally` that lies within one hour.

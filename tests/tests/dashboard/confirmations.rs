@@ -73,6 +73,8 @@ async fn a_selection_leaves_alone_the_key_whose_proposal_another_operator_has_co
         ben.lists(2).await?;
         ben.click("#keys thead input[type=checkbox]").await?;
         ben.click_named(".selection-bar button", "Release\u{2026}").await?;
+        ben.sees_text("dialog[open]", "2 keys: operator has proposed to let the next retry run")
+            .await?;
         ben.sees("dialog[open] .preview").await?;
 
         anna.click_named("#proposal button", "Withdraw").await?;

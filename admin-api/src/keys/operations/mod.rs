@@ -8,6 +8,7 @@
 //! and `despite` lists the kinds of doubts that the operator overrides. A change's *grounds* say
 //! whether a person has looked at this one key, because only then can any doubt be overridden.
 
+use std::slice::from_ref;
 use std::sync::Arc;
 
 use axum::Json;
@@ -96,8 +97,9 @@ pub(crate) async fn resolve(
 ) -> ApiResult<Response> {
     let Resolve { seen, proposal, reason, force, status, response, despite } = resolve;
     let grounds = Grounds::OneKey { despite };
-    let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
     let key = Selected { identity: identity_hex, seen, proposal };
+    let outcome = supplied::outcome_for(&admin, &actor, from_ref(&key), status, response).await?;
+    let what = What::Resolve { outcome, force, grounds };
     change_one_key(admin, &actor, key, Command { reason, what }).await
 }
 
@@ -156,7 +158,8 @@ pub(crate) async fn bulk_resolve(
 ) -> ApiResult<Json<BulkOperated>> {
     let BulkResolve { keys, reason, force, status, response, despite } = resolve;
     let grounds = grounds_of(&keys, despite)?;
-    let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
+    let outcome = supplied::outcome_for(&admin, &actor, &keys, status, response).await?;
+    let what = What::Resolve { outcome, force, grounds };
     change_several_keys(admin, &actor, keys, Command { reason, what }).await
 }
 

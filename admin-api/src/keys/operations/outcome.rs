@@ -75,7 +75,10 @@ pub(super) fn of(
 /// For an operator who has seen another proposal than the one that is `waiting` now.
 pub(super) fn proposal_changed(waiting: Option<&Proposal>) -> String {
     let now = waiting.map_or_else(|| "No proposal waits now.".to_owned(), Proposal::sentence);
-    format!("The key's proposal has changed since you looked. You changed nothing. {now}")
+    let has_response = waiting.is_some_and(|proposal| proposal.response.is_some());
+    let advice =
+        if has_response { " Open the key again, and read the proposed response." } else { "" };
+    format!("The key's proposal has changed since you looked. You changed nothing.{advice} {now}")
 }
 
 /// For a resolved or kept key, replaces the sentence with one that names the key's expiry. Does

@@ -11,7 +11,7 @@
 use std::collections::HashMap;
 
 use latchkey_api::keys::KeySummary;
-use latchkey_api::keys::operations::Proposal;
+use latchkey_api::keys::operations::{Proposal, ProposedChange};
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
@@ -134,22 +134,30 @@ pub(super) struct Lookup {
     pub(super) waiting: Option<Proposal>,
 }
 
-/// What a list says about the proposal that waits for a key. Both are empty if none does.
+/// What a list says about the proposal that waits for a key. All is empty if none does.
 #[derive(Default)]
 pub(crate) struct Proposed {
-    id: String,
+    pub(super) id: String,
     pub(crate) author: Option<String>,
+    change: Option<ProposedChange>,
 }
 
 impl Proposed {
     pub(crate) fn of(waiting: Option<&Proposal>) -> Self {
         let Some(proposal) = waiting else { return Self::default() };
-        Self { id: proposal.id.clone(), author: Some(proposal.actor.clone()) }
+        let (id, author) = (proposal.id.clone(), Some(proposal.actor.clone()));
+        Self { id, author, change: Some(proposal.change()) }
+    }
+
+    /// A proposal that could not be read was not shown, so a change must not approve it.
+    pub(crate) fn among(read: &HashMap<Identity, Option<Proposal>>, identity: Identity) -> Self {
+        Self::of(read.get(&identity).and_then(Option::as_ref))
     }
 
     pub(crate) fn show_in(self, key: &mut KeySummary) {
         key.proposal_id = Some(self.id);
         key.proposed_by = self.author;
+        key.proposed_change = self.change;
     }
 }
 

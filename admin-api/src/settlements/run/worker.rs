@@ -322,8 +322,9 @@ async fn prepare(
         step.evidence.map_or(Grounds::Selection { has_service_stopped: false }, Grounds::File);
     let what = match (step.keep_days, step.paid.clone()) {
         (Some(days), _) => What::Keep { days },
+        // The preview has checked that clients can use the response.
         (None, Some(paid)) => What::Resolve {
-            outcome: supplied::outcome(paid.status, paid.response)?,
+            outcome: supplied::harmless_outcome(paid.status, paid.response)?,
             force,
             grounds,
         },

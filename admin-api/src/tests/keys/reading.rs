@@ -358,6 +358,7 @@ async fn the_audit_log_is_filtered_paged_and_exported() {
         assert_eq!(numbers(&page), found, "{digits} digits");
     }
     assert_eq!(numbers(&world.get("/audit?actor=vic").await), [0; 0]);
+    assert_eq!(numbers(&world.get("/audit?actor=Anna&limit=1").await), [10]);
     assert_eq!(numbers(&world.get("/audit?action=release&limit=1").await), [10]);
     let response = world.send(world.request("GET", "/audit/export", None)).await;
     assert_eq!(response.text.lines().count(), 10);

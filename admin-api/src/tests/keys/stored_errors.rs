@@ -2,6 +2,7 @@
 
 use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
+use latchkey_api::keys::stored_errors::ReplayedErrorList;
 use latchkey_core::operation::{Claim, FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, Outcome, REST_US, Sealed};
 use latchkey_core::seal::Lock;
@@ -290,6 +291,47 @@ async fn a_rule_with_a_second_person_needs_both() {
     assert_eq!(rerun(&anna, &not_found()).await["needs_approval"], 1);
     assert!(!retry_runs(&anna, "a", 2).await);
     assert_eq!(rerun(&ben, &not_found()).await["deleted"], 1);
+}
+
+#[tokio::test]
+async fn a_rerun_counts_only_for_the_proposal_that_its_preview_has_shown() {
+    let anna = World::start().await;
+    let ben = anna.for_user("ben", Rights::everywhere(Role::Operator, false)).await;
+    let mut claim = request("a", 1);
+    claim.terms.second_person = true;
+    answer(&anna, claim, 404, None).await;
+    let is_left_out = |result: Value| result["skipped"][0]["reason"] == "changed";
+
+    // Ben means to propose, and must not approve what Anna has proposed meanwhile.
+    let before_proposal = preview(&ben, &not_found()).await["keys"].take();
+    assert_eq!(rerun(&anna, &not_found()).await["needs_approval"], 1);
+    assert!(is_left_out(send(&ben, &not_found(), &before_proposal).await));
+
+    // His approval must not bring back what she has withdrawn.
+    let with_proposal = preview(&ben, &not_found()).await["keys"].take();
+    let withdrawal = json!({ "proposal": with_proposal[0]["proposal"], "reason": "not yet" });
+    let path = format!("/keys/{}/proposal/withdraw", identity("a").to_hex());
+    assert_eq!(anna.post(&path, &withdrawal).await.status, 200);
+    assert!(is_left_out(send(&ben, &not_found(), &with_proposal).await));
+    assert!(!retry_runs(&anna, "a", 2).await);
+}
+
+#[tokio::test]
+async fn the_list_tells_the_hour_of_a_bad_deploy_from_the_errors_of_every_day() {
+    let world = World::start().await;
+    for (hour, errors) in [1, 5, 2].into_iter().enumerate() {
+        for number in 0..errors {
+            store_through(&world, &format!("order-{hour}-{number}"), 404).await;
+        }
+        world.clock.advance(3_600 * SECOND_US);
+        world.driver.ping().await.unwrap();
+    }
+
+    let list: ReplayedErrorList =
+        serde_json::from_value(world.get("/stored-errors").await).unwrap();
+    let listed = &list.errors[0];
+    assert_eq!(Vec::from_iter(listed.hours.iter().map(|hour| hour.keys)), [1, 5, 2]);
+    assert_eq!(listed.peak(), Some(listed.hours[1]));
 }
 
 #[tokio::test]

@@ -104,6 +104,22 @@ async fn with_a_second_person_one_operator_approves_the_answer() {
 }
 
 #[tokio::test]
+async fn an_operator_can_approve_a_response_that_only_the_service_may_supply() {
+    let headers = json!({ "content-type": "application/json" });
+    let response = json!({ "status": 200, "headers": headers, "body": "OK" });
+    let (world, mut asker, _) = start(json!({ "answer": "done", "response": response })).await;
+    let mut guarded = claim("a", OnAmbiguous::Ask, 1);
+    guarded.terms.second_person = true;
+    hold_claim(&world, guarded).await;
+    ask(&mut asker).await;
+
+    let headers = json!([{ "name": "content-type", "value": "application/json" }]);
+    let with = |body| json!({ "status": 200, "response": { "headers": headers, "body": body } });
+    assert!(change(&world, "resolve", with("Paid")).await.is_null());
+    assert_eq!(change(&world, "resolve", with("OK")).await, "resolved");
+}
+
+#[tokio::test]
 async fn an_answer_neither_approves_nor_replaces_the_proposal_of_a_person() {
     for answer in [json!({ "answer": "done", "response": { "status": 402 } }), says("not_done")] {
         let (world, mut asker, _) = start(answer).await;

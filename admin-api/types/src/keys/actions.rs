@@ -5,6 +5,7 @@
 
 use super::summary::{KeyState, KeySummary};
 
+use crate::Named as _;
 use crate::Open;
 
 /// What an operator does to a key.
@@ -141,11 +142,35 @@ impl KeyAction {
             .then_some(NEEDS_SAME_CREDENTIAL)
     }
 
+    /// What this action does under `second_person`, and to the proposal that waits for `key`.
+    fn proposal_note(self, key: &KeySummary) -> Option<String> {
+        if matches!(self.effect(key.state), Effect::Impossible(_)) {
+            return None;
+        }
+        if key.proposal_id.as_ref()?.is_empty() {
+            return Some(
+                "Your change is only a proposal, until another operator approves it.".into(),
+            );
+        }
+
+        let effect = if key.proposed_change?.action.name() == self.name() {
+            "The same change by another operator approves that, and takes effect at once. A \
+             different one replaces it."
+        } else {
+            "Your change replaces that proposal."
+        };
+        Some(format!("{}. {effect}", key.proposal_text()?))
+    }
+
     /// Each note about `keys` once, with the number of keys that it is about.
     #[must_use]
-    pub fn notes(self, keys: &[KeySummary]) -> Vec<(&'static str, usize)> {
-        let mut notes: Vec<(&str, usize)> = Vec::new();
-        let of_each_key = keys.iter().flat_map(|key| [self.note(key), self.credential_note(key)]);
+    pub fn notes(self, keys: &[KeySummary]) -> Vec<(String, usize)> {
+        let mut notes: Vec<(String, usize)> = Vec::new();
+        let of_each_key = keys.iter().flat_map(|key| {
+            let [note, credential] =
+                [self.note(key), self.credential_note(key)].map(|note| note.map(str::to_owned));
+            [self.proposal_note(key), note, credential]
+        });
         for note in of_each_key.flatten() {
             match notes.iter_mut().find(|(known, _)| *known == note) {
                 Some((_, count)) => *count += 1,

@@ -143,6 +143,20 @@ pub struct EndProposal {
     pub reason: String,
 }
 
+/// What a proposal would do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ProposedChange {
+    /// `release`, `resolve`, `forget` or `reopen`.
+    pub action: Action,
+    /// The status to record.
+    pub status: Option<u16>,
+    /// Whether it records a response too.
+    pub has_response: bool,
+    /// Whether it also applies if a request is running.
+    pub force: bool,
+}
+
 /// Deletes a finished key. The next request with it runs as a new one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -336,6 +350,13 @@ impl Proposal {
         action.unwrap_or(KeyAction::Release)
     }
 
+    /// What lists say about it.
+    #[must_use]
+    pub const fn change(&self) -> ProposedChange {
+        let has_response = self.response.is_some();
+        ProposedChange { action: self.action, status: self.status, has_response, force: self.force }
+    }
+
     /// What it is about, in a sentence.
     #[must_use]
     pub fn sentence(&self) -> String {
@@ -347,13 +368,7 @@ impl Proposal {
             );
         }
 
-        let what = match (self.key_action(), self.status) {
-            (_, Some(status)) => format!("record the status {status}"),
-            (KeyAction::Delete, None) => "delete the key".to_owned(),
-            (KeyAction::Release | KeyAction::Resolve, None) => "let the next retry run".to_owned(),
-        };
-        let force = if self.force { ", even while a request runs" } else { "" };
-        format!("{} wants to {what}{force}. Reason: {}", self.actor, self.reason)
+        format!("{} wants to {}. Reason: {}", self.actor, self.change().phrase(), self.reason)
     }
 
     /// The response as HTTP has it, if there is one.
@@ -363,6 +378,25 @@ impl Proposal {
         let lines: String =
             headers.iter().map(|header| format!("{}: {}\n", header.name, header.value)).collect();
         Some(format!("{lines}\n{body}"))
+    }
+}
+
+// === impl ProposedChange ===
+
+impl ProposedChange {
+    /// For example "record the status 201".
+    #[must_use]
+    pub fn phrase(self) -> String {
+        let what = match self.status {
+            Some(status) if self.has_response => {
+                format!("record the status {status} with a response")
+            }
+            Some(status) => format!("record the status {status}"),
+            None if self.action == Action::Forget => "delete the key".to_owned(),
+            None if self.action == Action::Reopen => "reopen the order".to_owned(),
+            None => "let the next retry run".to_owned(),
+        };
+        if self.force { what + ", even while a request runs" } else { what }
     }
 }
 

@@ -186,6 +186,15 @@ impl RerunPreview {
         if !self.labels.is_empty() {
             sentences.push(format!("For example: {}.", self.labels.join(", ")));
         }
+        let has_proposal = |key: &&Selected| key.proposal.as_ref().is_some_and(|id| !id.is_empty());
+        let proposed = self.keys.iter().filter(has_proposal).count();
+        if proposed > 0 {
+            sentences.push(format!(
+                "A proposal waits for {}. If another operator has proposed to delete or rerun a \
+                 key, your change approves that, and takes effect at once.",
+                many(proposed as u64, "key")
+            ));
+        }
         sentences.extend(self.skipped.iter().map(SkippedKeys::sentence));
         sentences.extend(self.left_out_by_path.sentence());
         if self.next.is_some() {

@@ -30,7 +30,7 @@ pub struct ReplayedError {
     pub needs_location: bool,
 }
 
-/// How many keys got one status as their outcome in the last day. The numbers are approximate, and include keys
+/// How many keys got one status as their outcome in the last day, or in one hour. The numbers are approximate, and include keys
 /// that have expired or were deleted since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -53,6 +53,17 @@ pub struct ListedError {
     /// None if only older keys have this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<StoredCount>,
+    /// `stored` for each hour that has such keys, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hours: Vec<StoredCount>,
+}
+
+impl ListedError {
+    /// The hour with the most keys, which tells a bad deploy from the errors of every day.
+    #[must_use]
+    pub fn peak(&self) -> Option<StoredCount> {
+        self.hours.iter().copied().max_by_key(|hour| hour.keys)
+    }
 }
 
 /// The errors and redirects that were stored or replayed in the last day.

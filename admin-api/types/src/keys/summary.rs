@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
 use super::headline::Headline;
+use super::operations::ProposedChange;
 use crate::Open;
 
 /// The state of a key.
@@ -126,6 +127,9 @@ pub struct KeySummary {
     /// Who has proposed a change that waits for a second operator. Lists have it for stuck keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposed_by: Option<String>,
+    /// What they have proposed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposed_change: Option<ProposedChange>,
     /// The `id` of that proposal, or empty if none waits. Send it as `proposal` with a change. Missing if the rule
     /// needs no second person, or this response has not read the key's proposal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -257,6 +261,13 @@ impl KeySummary {
         } else {
             self.state.text(KeyState::label)
         }
+    }
+
+    /// For example "anna has proposed to record the status 201". `None` if no proposal waits.
+    #[must_use]
+    pub fn proposal_text(&self) -> Option<String> {
+        let (author, change) = (self.proposed_by.as_ref()?, self.proposed_change?);
+        Some(format!("{author} has proposed to {}", change.phrase()))
     }
 
     /// Whether this is neither an order nor a session, which has no upstream key.

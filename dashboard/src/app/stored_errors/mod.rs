@@ -3,7 +3,9 @@
 
 mod rerun;
 
-use latchkey_api::keys::stored_errors::{ListedError, ReplayedError, ReplayedErrorList};
+use latchkey_api::keys::stored_errors::{
+    ListedError, ReplayedError, ReplayedErrorList, StoredCount,
+};
 use latchkey_api::text::count;
 use leptos::prelude::*;
 
@@ -105,6 +107,20 @@ fn sorted_without_numbers(errors: &[ListedError]) -> Vec<ReplayedError> {
     sorted
 }
 
+/// When the errors were stored, and when most of them were.
+fn period(listed: &ListedError) -> String {
+    let span = |stored: StoredCount| {
+        format!("{} to {}", date_and_time(stored.first_at_us), date_and_time(stored.last_at_us))
+    };
+    match (listed.stored, listed.peak()) {
+        (Some(all), Some(peak)) if peak != all => {
+            format!("{}. Busiest hour: {} from {}", span(all), count(peak.keys), span(peak))
+        }
+        (Some(all), _) => span(all),
+        (None, _) => "Earlier".to_owned(),
+    }
+}
+
 /// The row of the error with this `name`. Only its numbers are redrawn when `errors` changes.
 fn row(
     app: App,
@@ -115,10 +131,9 @@ fn row(
     let own_name = name.clone();
     let numbers = live(move || {
         let is_own = |listed: &ListedError| without_numbers(&listed.error) == own_name;
-        let ListedError { error, stored } = errors.get().into_iter().find(is_own)?;
-        let period = stored.map(|stored| {
-            format!("{} to {}", date_and_time(stored.first_at_us), date_and_time(stored.last_at_us))
-        });
+        let listed = errors.get().into_iter().find(is_own)?;
+        let period = period(&listed);
+        let ListedError { error, stored, .. } = listed;
         let rerun = error
             .rerun_at_us
             .map(|at_us| view! { ". Allowed to run again "<Ago app at_us /> }.into_any());
@@ -126,7 +141,7 @@ fn row(
             <NumberCell label="Stored" text=count(stored.map_or(0, |stored| stored.keys)) />
             <NumberCell label="Replays" text=count(error.replays) />
             <NumberCell label="In a run" text=count(error.run) />
-            <TextCell label="Stored from" text=period.unwrap_or_else(|| "Earlier".to_owned()) />
+            <TextCell label="Stored from" text=period />
             <td data-label="Last seen"><Ago app at_us=error.last_at_us />{rerun}</td>
         })
     });

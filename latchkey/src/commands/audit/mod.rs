@@ -32,7 +32,7 @@ pub struct AuditArguments {
     #[arg(long, value_name = "ACTION", value_parser = named::<Action>())]
     pub action: Option<Action>,
 
-    /// Only entries about this key (its identity) or token (its id). The first 8 digits are enough
+    /// Only entries about this key or token. For a key: its label, the client's key, the upstream key, or its identity. Of an identity or a token's id, the first 8 digits are enough
     #[arg(long, value_name = "SUBJECT")]
     pub subject: Option<String>,
 

@@ -351,7 +351,7 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
 
     for (note, count) in action.notes(keys) {
         let about = if keys.len() > 1 { format!(" ({count})") } else { String::new() };
-        plan += &format!("\nNote{about}: {note}\n");
+        plan += &format!("\nNote{about}: {}\n", text::shown(&note));
     }
 
     if action == KeyAction::Resolve

@@ -77,13 +77,8 @@ fn print_commands(
 
 /// Fails unless `keys` are those of the preview that has printed the digest `previewed`.
 pub(super) fn ensure_previewed(keys: &[KeySummary], previewed: &str) -> Result<(), Failure> {
-    // A second operator approves by repeating the first one's command, which saw no proposals.
-    let before_proposals = keys.iter().map(|key| Selected { proposal: None, ..Selected::of(key) });
     let current = digest(keys.iter());
-    if previewed == current || previewed == previewed::digest_of_keys(before_proposals) {
-        return Ok(());
-    }
-    Err(previewed::outdated(&current))
+    if previewed == current { Ok(()) } else { Err(previewed::outdated(&current)) }
 }
 
 fn digest<'a>(keys: impl Iterator<Item = &'a KeySummary>) -> String {

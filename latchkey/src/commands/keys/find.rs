@@ -191,13 +191,6 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Fail
         }
     }
 
-    // A single key is shown with its proposal, which a search does not read.
-    if let [key] = selection.keys.as_mut_slice()
-        && !is_identity(&names[0])
-    {
-        key.proposal_id = detail(client, &key.identity, None)?.body.summary.proposal_id;
-    }
-
     terminal::check_no_key_is_left(names)?;
     Ok(selection)
 }

@@ -103,7 +103,7 @@ pub enum KeysCommand {
 
     /// Approve and apply the change that another operator has proposed for a key
     ///
-    /// Rules with `second_person` need this. To approve many keys, repeat the other operator's command.
+    /// Rules with `second_person` need this. To approve many keys, preview and confirm the other operator's selection.
     #[command(after_long_help = SERVER_HELP)]
     Approve(approve::ApproveArguments),
 

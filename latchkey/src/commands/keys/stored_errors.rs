@@ -28,7 +28,7 @@ fn print_list(ReplayedErrorList { errors, is_cut }: ReplayedErrorList) {
         "STORED FROM",
         "STORED UNTIL",
     ]);
-    for ListedError { error, stored } in errors {
+    for ListedError { error, stored, .. } in errors {
         // Without replays, these times would only repeat those of the stored responses.
         let replay_time = |at_us| {
             if error.replays == 0 && stored.is_some() { String::new() } else { text::time(at_us) }

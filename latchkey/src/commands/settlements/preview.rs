@@ -39,10 +39,13 @@ pub(super) fn shown(preview: &SettlementPreview) -> String {
         preview.missing.iter().map(|choice| choice.text(advice).to_owned()).collect();
 
     let mut shown = paragraph(&reading(preview)) + &table(preview);
+    if !preview.requests.is_empty() {
+        shown += &(listing(&preview.requests) + "\n");
+    }
     for lines in [&preview.summary, &preview.notes, &sample, &advice] {
         shown += &paragraph(lines);
     }
-    shown + &listing(&preview.requests)
+    shown
 }
 
 /// A warning if you say that the file is from now, but it was saved a while ago.

@@ -63,7 +63,7 @@ async fn a_release_shows_each_host_and_real_path_and_can_leave_a_host_out() {
             ensure!(all.contains(part), "{part}: {all}");
         }
 
-        let of_host = [&release[..], &["--host", "eu.shop.example"]].concat();
+        let of_host = [&release[..], &["--host", "EU.shop.example:443"]].concat();
         let of_host = preview(act, &token, &of_host, "2 hosts and paths").await?;
         let (code, output) = confirm(act, &token, &of_host)?;
         ensure!(code == Some(0), "{output}");

@@ -23,9 +23,10 @@ use crate::auth::Actor;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::READ_AT_ONCE;
 use crate::keys::doubts::{Search, other_keys};
-use crate::keys::list::check_period;
+use crate::keys::list::{check_period, is_host};
 use crate::keys::operations::Target;
 use crate::keys::operations::command::late;
+use crate::keys::operations::proposal::{self, Proposed};
 use crate::keys::secret::response_cipher;
 use crate::{Admin, time_text};
 
@@ -89,10 +90,7 @@ impl Criteria {
         let subject = &record.subject;
         self.selection.has(record)
             && self.client.as_ref().is_none_or(|client| subject.client == *client)
-            && self
-                .host
-                .as_ref()
-                .is_none_or(|host| host.eq_ignore_ascii_case(&subject.request_host))
+            && self.host.as_ref().is_none_or(|host| is_host(host, &subject.request_host))
             && RequestLine::parse(&subject.request).has_method(self.method.as_deref())
     }
 
@@ -121,6 +119,15 @@ impl Criteria {
                 indexes.push(index);
             }
             verdicts.push(verdict);
+        }
+
+        let proposed = proposal::read_all(admin, &qualified).await?;
+        for (index, (identity, record)) in indexes.iter().zip(&qualified) {
+            if let RerunVerdict::Qualifies(key) = &mut verdicts[*index]
+                && record.terms.second_person
+            {
+                key.target.proposal = Some(Proposed::among(&proposed, *identity).id);
+            }
         }
 
         // A key that qualifies alone must still not run if another key with its label may pay the

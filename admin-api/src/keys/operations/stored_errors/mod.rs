@@ -73,20 +73,22 @@ pub(crate) async fn list(
 
     let mut errors = Vec::new();
     for group in stored {
-        let Some(Tally { count, first_at_us, last_at_us }) = group.total() else { continue };
+        let Some(total) = group.total() else { continue };
         let none = Replays::empty(&group.namespace, &group.rule, group.status);
         let replays = match replayed.iter().position(|replays| replays.is_same_group(&none)) {
             Some(index) => replayed.swap_remove(index),
             None => none,
         };
         errors.push(ListedError {
-            error: shown(replays, last_at_us, since_us),
-            stored: Some(StoredCount { keys: count, first_at_us, last_at_us }),
+            error: shown(replays, total.last_at_us, since_us),
+            stored: Some(stored_count(total)),
+            hours: group.hours().map(stored_count).collect(),
         });
     }
     // These errors were stored earlier, and retries still get them.
     for replays in replayed.into_iter().filter(has_replays_or_run) {
-        errors.push(ListedError { error: shown(replays, 0, since_us), stored: None });
+        let error = shown(replays, 0, since_us);
+        errors.push(ListedError { error, stored: None, hours: Vec::new() });
     }
 
     let scope = actor.sees();
@@ -112,6 +114,10 @@ pub(crate) async fn recent(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Replay
     errors.sort_by_key(rank);
     errors.truncate(RECENT_MAX);
     Ok(errors)
+}
+
+const fn stored_count(Tally { count, first_at_us, last_at_us }: Tally) -> StoredCount {
+    StoredCount { keys: count, first_at_us, last_at_us }
 }
 
 fn recent_since_us(admin: &Admin) -> u64 {
@@ -202,8 +208,8 @@ fn add_to_preview(preview: &mut RerunPreview, key: &QualifiedKey) {
     preview.first_at_us = Some(preview.first_at_us.unwrap_or(at_us).min(at_us));
     preview.last_at_us = preview.last_at_us.max(Some(at_us));
 
-    let Target { identity, seen, .. } = key.target;
-    preview.keys.push(Selected { identity: identity.to_hex(), seen, proposal: None });
+    let Target { identity, seen, proposal } = key.target.clone();
+    preview.keys.push(Selected { identity: identity.to_hex(), seen, proposal });
     if !key.label.is_empty() && preview.labels.len() < LABELS_MAX {
         preview.labels.push(key.label.clone());
     }

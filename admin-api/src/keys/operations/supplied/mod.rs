@@ -3,12 +3,16 @@
 
 use latchkey_api::audit::RecordedResponse;
 use latchkey_api::keys::HeaderLine;
-use latchkey_api::keys::operations::SuppliedResponse;
+use latchkey_api::keys::operations::{Selected, SuppliedResponse};
 use latchkey_core::hex;
 use latchkey_core::http::classify::OUTCOME_HEADER;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{Outcome, Response};
 use sha2::{Digest as _, Sha256};
 
+use super::proposal;
+use crate::Admin;
+use crate::auth::Actor;
 use crate::http::problem::{ApiError, ApiResult};
 use headers::{check, media_type};
 
@@ -31,6 +35,30 @@ pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiRes
     let outcome = harmless_outcome(status, response)?;
     usable.map_err(ApiError::unprocessable)?;
     Ok(outcome)
+}
+
+/// Like [`outcome`], for a change of `keys`. To approve a key's proposal, an operator repeats its
+/// response. That may be the service's own, so it only has to be harmless.
+pub(super) async fn outcome_for(
+    admin: &Admin,
+    actor: &Actor,
+    keys: &[Selected],
+    status: u16,
+    response: Option<SuppliedResponse>,
+) -> ApiResult<Outcome> {
+    let checked = outcome(status, response.clone());
+    if checked.is_err()
+        && let [key] = keys
+        && let Some(identity) = Identity::from_hex(&key.identity)
+        && let Some(record) = admin.driver.get(identity).await?
+        && actor.is_signed
+        && actor.changes().has(&record.subject.namespace)
+        && let Some(waiting) = proposal::read(admin, identity, &record).await?
+        && (waiting.status, waiting.response) == (Some(status), response.clone())
+    {
+        return harmless_outcome(status, response);
+    }
+    checked
 }
 
 /// Like [`outcome`], but only refuses what could harm a client. That is enough for a response from

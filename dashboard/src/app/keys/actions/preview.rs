@@ -188,6 +188,7 @@ fn row(key: &KeySummary) -> AnyView {
             <span class="faint">
                 {on_host(&key.request, &key.host)}
                 " \u{b7} "{words::client(&key.client).to_owned()}
+                {key.proposal_text().map(|text| format!(" \u{b7} {text}"))}
             </span>
         </li>
     }
