@@ -1,9 +1,12 @@
 //! The deployment's secret, and the digests that are keyed with it: requests' fingerprints, the
 //! idempotency keys that the upstream gets, stand-ins for credentials, and signatures.
 
+use std::hash::Hasher as _;
+
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 use siphasher::sip::SipHasher24;
+use siphasher::sip128::{self, Hasher128 as _};
 
 use super::{Fingerprint, RequestDigest};
 use crate::hex;
@@ -19,6 +22,8 @@ pub struct Secret {
     mac: Hmac<Sha256>,
     /// The cheap keyed hash of [`Self::short_digest`].
     short: SipHasher24,
+    /// The keyed hash of [`Self::login_digest`].
+    login: sip128::SipHasher24,
 }
 
 impl std::fmt::Debug for Secret {
@@ -38,10 +43,12 @@ impl Secret {
         }
         let mac = Hmac::<Sha256>::new(&block);
 
-        // The key of `short` is derived with the HMAC, so build the secret with a dummy first.
-        let secret = Self { id, mac, short: SipHasher24::new() };
-        let key = secret.keyed(b"short digest", b"").first_chunk().copied().unwrap_or_default();
-        Self { short: SipHasher24::new_with_key(&key), ..secret }
+        // The other keys are derived with the HMAC, so build the secret with dummies first.
+        let secret = Self { id, mac, short: SipHasher24::new(), login: sip128::SipHasher24::new() };
+        let key = |purpose| secret.keyed(purpose, b"").first_chunk().copied().unwrap_or_default();
+        let short = SipHasher24::new_with_key(&key(b"short digest"));
+        let login = sip128::SipHasher24::new_with_key(&key(b"login"));
+        Self { short, login, ..secret }
     }
 
     /// The secret's id.
@@ -87,6 +94,17 @@ impl Secret {
     /// The hasher of [`Self::short_digest`], for a text in several pieces.
     pub(super) const fn short_hasher(&self) -> SipHasher24 {
         self.short
+    }
+
+    /// A keyed digest of the `parts` of a login's call. It never leaves the worker's memory, and
+    /// each request needs one, so this is cheaper than HMAC.
+    pub(crate) fn login_digest<'a>(&self, parts: impl Iterator<Item = &'a str>) -> [u8; 16] {
+        let mut hasher = self.login;
+        for part in parts {
+            hasher.write_u64(part.len() as u64);
+            hasher.write(part.as_bytes());
+        }
+        hasher.finish128().as_bytes()
     }
 
     /// Signs `text` for the admin API.

@@ -9,7 +9,6 @@ use crate::config::{Login, Rule};
 use crate::fingerprint::{
     Secret, chooses_account, is_credential_header, is_of_login, names_caller,
 };
-use crate::key::identity::framed_digest;
 use crate::request::headers::is_lookalike;
 
 /// The largest answer that the gateway reads.
@@ -89,11 +88,10 @@ impl<'a> LoginCall<'a> {
 
     /// Stands for the whole call. Only equal calls have the same digest, which shows no credential.
     #[must_use]
-    pub fn digest(&self, secret: &Secret) -> [u8; 32] {
+    pub fn digest(&self, secret: &Secret) -> [u8; 16] {
         let field = self.field.join(".");
         let headers = self.headers.iter().flat_map(|(name, value)| [*name, *value]);
-        let parts = [self.cluster, &field].into_iter().chain(headers);
-        secret.keyed(b"login", &framed_digest(parts.map(str::as_bytes)))
+        secret.login_digest([self.cluster, &field].into_iter().chain(headers))
     }
 }
 
@@ -161,7 +159,7 @@ mod tests {
     use super::*;
     use crate::config::Config;
 
-    fn digest(cluster: &str, headers: &[(&str, &str)]) -> Option<[u8; 32]> {
+    fn digest(cluster: &str, headers: &[(&str, &str)]) -> Option<[u8; 16]> {
         let rules = br#"{"rules": [{"paths": ["/"], "client": {"path": "/me", "field": "id"}}]}"#;
         let rule = Config::from_json(rules).unwrap().rules.remove(0);
         let headers: Vec<_> = headers.iter().map(|&(name, it)| (name.into(), it.into())).collect();

@@ -29,7 +29,7 @@ const NAME_BYTES_MAX: usize = 512;
 const WAITING_MAX: usize = 4096;
 
 /// The keyed digest of a whole call, so no client can provoke collisions.
-pub(super) type CallId = [u8; 32];
+pub(super) type CallId = [u8; 16];
 
 type Answer = Result<String, NoName>;
 

@@ -33,14 +33,22 @@ pub(super) fn take_answers(questions: &mut Vec<Question>, plan: &mut Plan, rule:
 
 impl Stream {
     /// Asks who calls, if `rule` says so. `plan` gets the names at once if the worker remembers them.
-    pub(super) fn ask_who_calls(&mut self, shared: &Shared, plan: &mut Plan, rule: &Rule) {
+    ///
+    /// `cluster` is the route's cluster if the caller has read it, because Envoy is slow to tell.
+    pub(super) fn ask_who_calls(
+        &mut self,
+        shared: &Shared,
+        plan: &mut Plan,
+        rule: &Rule,
+        cluster: Option<&str>,
+    ) {
         if !rule.asks_who_calls() {
             return;
         }
 
         let host = self.host.as_ref();
         // A route without a cluster refuses or redirects the request, and has no service to ask.
-        let cluster = route_cluster(host);
+        let cluster = cluster.map(str::to_owned).or_else(|| route_cluster(host));
         for (version, login) in rule.logins() {
             let (Some(cluster), Some(secret)) = (&cluster, shared.secrets.first()) else {
                 self.questions.push(Question::refused(version, NoName::Failed(None)));

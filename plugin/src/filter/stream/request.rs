@@ -267,7 +267,7 @@ impl Stream {
             }
         }
 
-        self.ask_who_calls(shared, &mut plan, rule);
+        self.ask_who_calls(shared, &mut plan, rule, cluster.as_deref());
         if self.questions.is_empty()
             && let Some(problem) = plan.sure_refusal()
         {

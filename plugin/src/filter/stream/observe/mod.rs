@@ -127,7 +127,7 @@ impl Stream {
         let Some(shared) = self.shared.clone() else { return Turn::Continue };
         access_log::set_outcome(self.host.as_ref(), "observed", None);
         if let Some(rule) = shared.config.rules.get(plan.rule()) {
-            self.ask_who_calls(&shared, &mut plan, rule);
+            self.ask_who_calls(&shared, &mut plan, rule, None);
         }
 
         let body = progress.passed.unwrap_or_else(|| shared.observations.new_body_copy());
