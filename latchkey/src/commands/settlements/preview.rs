@@ -38,10 +38,11 @@ pub(super) fn shown(preview: &SettlementPreview) -> String {
     let advice: Vec<_> =
         preview.missing.iter().map(|choice| choice.text(advice).to_owned()).collect();
 
-    let mut shown = paragraph(&reading(preview)) + &table(preview);
+    let mut shown = paragraph(&reading(preview));
     if !preview.requests.is_empty() {
         shown += &(listing(&preview.requests) + "\n");
     }
+    shown += &table(preview);
     for lines in [&preview.summary, &preview.notes, &sample, &advice] {
         shown += &paragraph(lines);
     }
