@@ -9,6 +9,7 @@ import secrets
 import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -102,16 +103,19 @@ class Fleet:
         self.stages[server].wait_for("server", lambda: bool(self.send(port, request, case_id)[1].runs), "does not ask")
 
     def capture_is_an_alarm(self, server: str) -> Observation:
-        healthy, paid_twice = secrets.token_hex(8), secrets.token_hex(8)
-        for order, second_path in ((healthy, "/steps/1/capture"), (paid_twice, "/steps")):
+        def pay(second_path: str) -> str:
+            order = secrets.token_hex(8)
             for request in (Request("/steps"), Request(second_path, key="other-$ID")):
                 self.send(self.gateways[server, server], request, order)
+            return order
 
         def is_listed(order: str) -> bool:
             return order.encode() in self.latchkey(server, server, "duplicates --json").stdout
 
-        # Once the later order is listed, the server has judged the earlier order too.
-        self.stages[server].wait_for("server", lambda: is_listed(paid_twice), "lists no duplicate")
+        healthy = pay("/steps/1/capture")
+        # The server judges the orders of one second side by side. Only a duplicate of a later second shows that it is done.
+        for _ in range(2):
+            self.stages[server].wait_for("server", partial(is_listed, pay("/steps")), "lists no duplicate")
         return f"alarms.capture.{server}-server", "capture", is_listed(healthy)
 
     def print_envoy_file(self, version: str) -> Observation:
