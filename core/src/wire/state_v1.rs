@@ -751,10 +751,7 @@ pub struct Result {
     /// The status of the key's result, or else of its last attempt. 0 if there is none.
     #[prost(uint32, tag = "15")]
     pub key_status: u32,
-    #[prost(
-        oneof = "result::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 16, 17, 18"
-    )]
+    #[prost(oneof = "result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 16, 17, 18")]
     pub kind: ::core::option::Option<result::Kind>,
 }
 /// Nested message and enum types in `Result`.
@@ -843,13 +840,16 @@ pub struct Renewed {
 }
 /// The completion or failure is recorded.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Settled {}
+pub struct Settled {
+}
 /// There is no record, and the operation makes none.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Gone {}
+pub struct Gone {
+}
 /// The operation arrived after its deadline `void_after_us`, and did nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Void {}
+pub struct Void {
+}
 /// The record exists, but the filter cannot use it as it has asked. Nothing changed. Without `verdict`
 /// and `order`, the record is damaged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -953,7 +953,8 @@ pub struct Mismatch {
     pub parts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Spent {}
+pub struct Spent {
+}
 /// The request could run again, but the retry budget of the current window is used up.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OverBudget {
