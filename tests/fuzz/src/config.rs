@@ -250,7 +250,8 @@ fn admitted(config: &Config, rule: &Rule, method: &str) {
             let id = ExecutionId([7; 16]);
             let completed = plan.complete(config, &secrets, id, "gateway", b"{}".to_vec());
             let Ok(Some(guarded)) = completed else {
-                return assert!(rule.key.reads_body(), "the body has no key");
+                // The body has no key, and no service has said who calls.
+                return assert!(rule.key.reads_body() || rule.asks_who_calls());
             };
             let event = FilterEvent::Claim(guarded.claim);
             let event = Event::Filter { void_after: StoreTime(1), event };
