@@ -61,7 +61,9 @@ impl Evidence {
         down_buckets: &[u64],
         next_s: u64,
     ) -> bool {
-        let Some(&last_s) = down_buckets.last() else { return true };
+        let (Some(&first_s), Some(&last_s)) = (down_buckets.first(), down_buckets.last()) else {
+            return true;
+        };
 
         let gap_s = next_s - last_s;
         if gap_s <= WORKING_S {
@@ -72,9 +74,13 @@ impl Evidence {
         }
 
         // With little traffic, one failure makes a bucket down although it has a success. The few
-        // failures before that success are no part of a later outage.
+        // failures before that success are no part of a later outage, unless they had successes
+        // among them too: then the service has failed in part all along.
         let is_outage = || self.outage(rule, attempts, down_buckets).is_some();
-        if attempts.successes.sum(&(last_s + STEP_S..next_s + STEP_S)) > 0 && !is_outage() {
+        let has_success = |time| attempts.successes.sum(&time) > 0;
+        // Gateways can date a success a bucket too early.
+        let (start_s, end_s) = (first_s.saturating_sub(STEP_S), last_s + STEP_S);
+        if has_success(end_s..next_s + STEP_S) && !has_success(start_s..end_s) && !is_outage() {
             return false;
         }
 

@@ -125,7 +125,7 @@ pub(super) async fn describe(
         let pace = if has_pace { last_minute.re_executions } else { 0 };
 
         outage.summary = summary::sentences(&outage, pace);
-        outage.summary.extend(summary::left_out((keys.len() - attempts_us.len()) as u64));
+        outage.summary.extend(summary::left_out(&outage, &keys));
         outages.push(outage);
     }
     Ok(OutageList { outages, total })

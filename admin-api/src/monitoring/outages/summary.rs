@@ -1,6 +1,7 @@
 //! Writes the summary of an outage for operators: what has failed, what the retry budgets did, and
 //! which keys still wait for a retry or need a decision.
 
+use latchkey_api::keys::KeySummary;
 use latchkey_api::outages::Outage;
 use latchkey_api::text::{count, many, span};
 use latchkey_core::time::MINUTE_US;
@@ -74,13 +75,20 @@ fn stuck(Outage { stuck, .. }: &Outage) -> Option<String> {
     (*stuck > 0).then(|| format!("{} {need} a decision.", many(*stuck, "key")))
 }
 
-/// Says that the period of an outage's keys lacks this many `keys`.
-pub(super) fn left_out(keys: u64) -> Option<String> {
-    (keys > 0).then(|| {
+/// Says how many of its `keys` the link of an `outage` does not select.
+pub(super) fn left_out(outage: &Outage, keys: &[&KeySummary]) -> Option<String> {
+    let Some((from_us, until_us)) = outage.keys_from_us.zip(outage.keys_until_us) else {
+        let text = "The last attempts of its keys began outside its period. Look under Keys.";
+        return (!keys.is_empty()).then(|| text.to_owned());
+    };
+
+    let outside = keys.iter().filter(|key| !(from_us..=until_us).contains(&key.attempt_at_us));
+    let outside = outside.count() as u64;
+    (outside > 0).then(|| {
         format!(
-            "The link to its keys leaves out {}, whose last attempts lie outside its period. \
-             Look under Keys.",
-            many(keys, "key")
+            "The link to its keys leaves out {}, whose last attempts began outside its period. Look \
+             under Keys.",
+            many(outside, "key")
         )
     })
 }

@@ -228,6 +228,43 @@ async fn a_few_failures_before_a_success_are_no_part_of_the_next_outage() {
 }
 
 #[tokio::test]
+async fn a_job_whose_requests_mostly_fail_every_two_minutes_has_an_outage() {
+    let world = World::start().await;
+    run(&world, 30, false).await;
+    let from_s = world.clock.now().0 / SECOND_US;
+    for round in 0..6 {
+        second(&world, vec![(format!("paid-{round}"), 1)], false, &mut Log::default()).await;
+        fail_requests(&world, &format!("failed-{round}"), 2).await;
+        world.report_results("executed", 2).await;
+        world.clock.advance(119 * SECOND_US);
+    }
+    world.endpoint.flush(false).await.unwrap();
+
+    let outage = outages(&world).await.outages.remove(0);
+    assert_eq!((outage.from_s, outage.upstream_errors), (from_s, 12));
+}
+
+#[tokio::test]
+async fn an_outage_whose_keys_have_failed_again_since_names_no_link() {
+    let (world, mut log) = (World::start().await, Log::default());
+    run(&world, 30, false).await;
+    let orders = (0..12).map(|nth| (format!("order-{nth}"), 1)).collect();
+    let mut orders = second(&world, orders, true, &mut log).await;
+    world.clock.advance(9 * SECOND_US);
+    run(&world, 130, false).await;
+    let late = orders.split_off(9);
+    second(&world, orders, false, &mut log).await;
+    // The budget has room again.
+    world.clock.advance(20 * SECOND_US);
+    second(&world, late, true, &mut log).await;
+
+    let outage = outages(&world).await.outages.remove(0);
+    let summary = outage.summary.join(" ");
+    assert_eq!((outage.waiting, outage.keys_query()), (3, None), "{summary}");
+    assert!(summary.contains("Look under Keys") && !summary.contains("link"), "{summary}");
+}
+
+#[tokio::test]
 async fn an_older_key_that_is_released_during_an_outage_is_not_one_of_its_keys() {
     let world = World::start().await;
     world.hold("a").await;
