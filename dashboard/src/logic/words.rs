@@ -137,7 +137,10 @@ pub fn sentence(results: &[Operated]) -> String {
         }
     }
 
-    let part = |(name, number): &(&str, usize)| format!("{number} {}", name.to_ascii_lowercase());
+    let part = |(name, number): &(&str, usize)| {
+        let text = format!("{number} {}", name.to_ascii_lowercase());
+        if *number > 1 { text.replace(" needs ", " need ") } else { text }
+    };
     format!("{}.", counts.iter().map(part).collect::<Vec<_>>().join(", "))
 }
 

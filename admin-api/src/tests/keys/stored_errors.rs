@@ -2,6 +2,7 @@
 
 use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
+use latchkey_api::keys::rerun::RerunPreview;
 use latchkey_api::keys::stored_errors::ReplayedErrorList;
 use latchkey_core::operation::{Claim, FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, Outcome, REST_US, Sealed};
@@ -303,7 +304,10 @@ async fn a_rerun_counts_only_for_the_proposal_that_its_preview_has_shown() {
     let is_left_out = |result: Value| result["skipped"][0]["reason"] == "changed";
 
     // Ben means to propose, and must not approve what Anna has proposed meanwhile.
-    let before_proposal = preview(&ben, &not_found()).await["keys"].take();
+    let mut shown = preview(&ben, &not_found()).await;
+    let read: RerunPreview = serde_json::from_value(shown.clone()).unwrap();
+    assert!(read.sentences(|_| String::new()).join(" ").contains("1 key: Your change is only a"));
+    let before_proposal = shown["keys"].take();
     assert_eq!(rerun(&anna, &not_found()).await["needs_approval"], 1);
     assert!(is_left_out(send(&ben, &not_found(), &before_proposal).await));
 

@@ -8,6 +8,10 @@ use super::summary::{KeyState, KeySummary};
 use crate::Named as _;
 use crate::Open;
 
+/// What a first operator must know under `second_person`.
+pub(super) const ONLY_PROPOSAL: &str =
+    "Your change is only a proposal, until another operator approves it.";
+
 /// What an operator does to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyAction {
@@ -148,9 +152,7 @@ impl KeyAction {
             return None;
         }
         if key.proposal_id.as_ref()?.is_empty() {
-            return Some(
-                "Your change is only a proposal, until another operator approves it.".into(),
-            );
+            return Some(ONLY_PROPOSAL.to_owned());
         }
 
         let effect = if key.proposed_change?.action.name() == self.name() {

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::actions::ONLY_PROPOSAL;
 use super::operations::Selected;
 use super::requests::{LeftOutByPath, RequestCount};
 use crate::Open;
@@ -194,6 +195,10 @@ impl RerunPreview {
                  key, your change approves that, and takes effect at once.",
                 many(proposed as u64, "key")
             ));
+        }
+        let undecided = self.keys.iter().filter(|key| key.proposal.as_deref() == Some("")).count();
+        if undecided > 0 {
+            sentences.push(format!("{}: {ONLY_PROPOSAL}", many(undecided as u64, "key")));
         }
         sentences.extend(self.skipped.iter().map(SkippedKeys::sentence));
         sentences.extend(self.left_out_by_path.sentence());
