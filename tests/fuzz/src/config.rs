@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use latchkey_core::config::{Config, ConfigError, Execute, NO_RULE, Rule, Target};
+use latchkey_core::config::{ClientName, Config, ConfigError, Execute, NO_RULE, Rule, Target};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Event, FilterEvent, Operation};
 use latchkey_core::record::ExecutionId;
@@ -249,9 +249,15 @@ fn admitted(config: &Config, rule: &Rule, method: &str) {
                 config.secrets.iter().map(|it| Secret::new(it.id.clone(), b"secret")).collect();
             let id = ExecutionId([7; 16]);
             let completed = plan.complete(config, &secrets, id, "gateway", b"{}".to_vec());
+            if matches!(rule.client.name, ClientName::Login(_)) {
+                let has_no_key = matches!(completed, Ok(None)) && rule.key.reads_body();
+                return assert!(completed.is_err() || has_no_key, "no service has said who calls");
+            }
             let Ok(Some(guarded)) = completed else {
-                // The body has no key, and no service has said who calls.
-                return assert!(rule.key.reads_body() || rule.asks_who_calls());
+                return assert!(
+                    rule.key.reads_body() || rule.asks_who_calls(),
+                    "no key or no name"
+                );
             };
             let event = FilterEvent::Claim(guarded.claim);
             let event = Event::Filter { void_after: StoreTime(1), event };

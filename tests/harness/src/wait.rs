@@ -16,6 +16,18 @@ const LOOK: Duration = Duration::from_millis(20);
 /// When it does not within [`DEADLINE`], with the last error of `look`.
 pub async fn until<T>(
     what: &str,
+    look: impl AsyncFnMut() -> anyhow::Result<Option<T>>,
+) -> anyhow::Result<T> {
+    until_within(DEADLINE, what, look).await
+}
+
+/// Like [`until`], for something that the product itself delays for as long as [`DEADLINE`].
+///
+/// # Errors
+/// When `look` returns no value within `deadline`.
+pub async fn until_within<T>(
+    deadline: Duration,
+    what: &str,
     mut look: impl AsyncFnMut() -> anyhow::Result<Option<T>>,
 ) -> anyhow::Result<T> {
     let started = Instant::now();
@@ -24,10 +36,10 @@ pub async fn until<T>(
         if let Ok(Some(value)) = seen {
             return Ok(value);
         }
-        if started.elapsed() > DEADLINE {
+        if started.elapsed() > deadline {
             return match seen {
-                Err(error) => Err(error.context(format!("waited {DEADLINE:?} until {what}"))),
-                Ok(_) => bail!("waited {DEADLINE:?} until {what}"),
+                Err(error) => Err(error.context(format!("waited {deadline:?} until {what}"))),
+                Ok(_) => bail!("waited {deadline:?} until {what}"),
             };
         }
         tokio::time::sleep(LOOK).await;

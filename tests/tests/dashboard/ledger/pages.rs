@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::scenario::Act;
+use latchkey_tests::wait::{DEADLINE, until_within};
 
 use super::book::{Book, CLIENTS, Filter, Got, Key, Line, RULES};
 use super::screen::{Part, check, counted};
@@ -109,7 +110,10 @@ pub(super) async fn requests(seat: &Seat, book: &Book) -> anyhow::Result<()> {
         }
 
         let choices = RULES.iter().chain(&["All rules"]).map(|rule| (*rule).to_owned());
+        // The ledger knows no latencies, but it knows whether a claim was timed.
+        let has_claims = book.lines(&filter).iter().any(|line| !line.key.name.is_empty());
         let parts = [
+            Part::has_points("#claim-latency", has_claims),
             Part::rows("#clients", &[0, 1, 2, 3, 4, 5, 6, 7, 8], rows),
             Part::links("#clients td a", links),
             Part::texts("[aria-label=Rule] a", choices.collect()),
@@ -253,10 +257,13 @@ pub(super) async fn reports(seat: &Seat, book: &Book) -> anyhow::Result<()> {
         );
 
         check(seat, &format!("/clients?client={client}"), &[]).await?;
-        // A server writes its reports once a minute, which is as long as one wait.
-        if seat.sees_text(".report", &sentences).await.is_err() {
-            seat.sees_text(".report", &sentences).await?;
-        }
+        // A server writes its reports once a minute.
+        until_within(2 * DEADLINE, "the report agrees with the ledger", async || {
+            let report = seat.text(".report").await?;
+            ensure!(report.contains(&sentences), "the ledger has {sentences:?}: {report}");
+            Ok(Some(()))
+        })
+        .await?;
     }
     Ok(())
 }

@@ -49,6 +49,18 @@ impl Part {
         Self::new(chart, script, counted(names.into_iter().map(str::to_owned)))
     }
 
+    /// Whether a chart has any value.
+    pub(super) fn has_points(chart: &str, wanted: bool) -> Self {
+        let script = format!(
+            "(() => {{
+                const details = document.querySelector('{chart} details');
+                details.open = true;
+                return [String(details.querySelector('table').rows.length > 1)];
+            }})()"
+        );
+        Self::new(chart, script, vec![wanted.to_string()])
+    }
+
     /// The address of each link that `selector` matches.
     pub(super) fn links(selector: &str, lines: Vec<String>) -> Self {
         let all = format!("[...document.querySelectorAll({})]", json!(selector));
