@@ -4,6 +4,7 @@
 //! if any common server reads it as one of the rule's. Too much protection causes a clear error.
 //! Too little can run a payment twice.
 
+mod literals;
 mod spelling;
 mod target;
 
@@ -13,6 +14,7 @@ use regex_lite::{Captures, Regex};
 pub use spelling::normalized_path;
 pub use target::{Target, overrides_method};
 
+use self::literals::Literals;
 use crate::bounds::PATH_BYTES_MAX;
 use crate::http::condition::Condition;
 
@@ -64,6 +66,7 @@ pub struct PathRegex {
     pattern: String,
     template: Option<String>,
     regex: Regex,
+    literals: Literals,
     /// The fixed texts with which the pattern begins and ends, such as `/carts/` and `/complete`.
     ends: [String; 2],
 }
@@ -112,6 +115,7 @@ impl Match {
             let path = String::from_utf8_lossy(&path);
             for listed in &self.paths {
                 if let PathMatch::Regex(pattern) = listed
+                    && pattern.literals.are_in(path.as_bytes())
                     && let Some(groups) = pattern.regex.captures(&path)
                 {
                     return then(groups);
@@ -275,7 +279,9 @@ impl PathMatch {
             // a very long path matches if its start does.
             Self::Regex(pattern) if path.len() > PATH_BYTES_MAX => pattern.has_start_of(path),
             // Envoy only accepts ASCII paths.
-            Self::Regex(pattern) => pattern.is_match(&String::from_utf8_lossy(path)),
+            Self::Regex(pattern) => {
+                pattern.literals.are_in(path) && pattern.is_match(&String::from_utf8_lossy(path))
+            }
         }
     }
 }
@@ -301,7 +307,8 @@ impl PathRegex {
 
         let flag = if ignore_case { "i" } else { "" };
         let regex = compile(&format!("^(?{flag}:{pattern})$"))?;
-        Ok(Self { pattern: pattern.to_owned(), template: None, regex, ends: fixed_ends(pattern) })
+        let (literals, ends) = (Literals::of(pattern), fixed_ends(pattern));
+        Ok(Self { pattern: pattern.to_owned(), template: None, regex, literals, ends })
     }
 
     /// Compiles a template such as `/carts/{cart}/complete`. A name stands for text without a

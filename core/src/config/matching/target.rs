@@ -88,7 +88,10 @@ impl<'a> Target<'a> {
         let others = self.readings.iter().map(Vec::as_slice);
         let normalized = [self.resolved.as_slice()].into_iter().chain(others);
         let without_slash = normalized.clone().filter_map(|path| path.strip_suffix(b"/"));
-        [self.path].into_iter().chain(normalized).chain(without_slash)
+        [self.path]
+            .into_iter()
+            .chain(normalized.filter(|path| *path != self.path))
+            .chain(without_slash)
     }
 
     /// All ways to read the path, with the fully normalized forms first. So `/orders/7;a/pay` names
