@@ -12,13 +12,38 @@ use crate::fingerprint::multipart::{self, BodyPart, HeaderValue};
 use crate::fingerprint::{decoded, in_brackets};
 use crate::key::FieldError;
 
-/// The names and values of a URL-encoded form or a query. The names are without escapes.
-pub(crate) fn pairs(form: &[u8]) -> impl Iterator<Item = (Vec<u8>, &[u8])> {
-    form.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).map(|pair| {
-        let mut halves = pair.splitn(2, |byte| *byte == b'=');
-        let name = halves.next().unwrap_or_default();
-        let value = halves.next().unwrap_or_default();
-        (decoded(name), value)
+/// The pairs of a URL-encoded form or a query, such as `a=1`.
+fn pairs(form: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut start = 0;
+    memchr::memchr_iter(b'&', form).chain([form.len()]).filter_map(move |end| {
+        let pair = form.get(std::mem::replace(&mut start, end + 1)..end)?;
+        (!pair.is_empty()).then_some(pair)
+    })
+}
+
+/// The value of `pair` without its escapes, if the pair has this `name`.
+fn value_if_named(pair: &[u8], name: &str) -> Option<Vec<u8>> {
+    // A form can have many thousands of pairs, so decode only those that begin like `name`.
+    let mut plain = pair.iter().take_while(|byte| !matches!(byte, b'%' | b'+' | b'='));
+    let mut wanted = name.bytes();
+    if !plain.all(|byte| wanted.next() == Some(*byte)) {
+        return None;
+    }
+
+    let mut halves = pair.splitn(2, |byte| *byte == b'=');
+    let is_named = decoded(halves.next()?) == name.as_bytes();
+    is_named.then(|| decoded(halves.next().unwrap_or_default()))
+}
+
+/// The values of the field `name` in a URL-encoded form or a query, without their escapes.
+pub(crate) fn values_named(form: &[u8], name: &str) -> impl Iterator<Item = Vec<u8>> {
+    pairs(form).filter_map(move |pair| value_if_named(pair, name))
+}
+
+/// Each value in `form` that has one of the `names`, with that name.
+fn values_of<'n>(form: &[u8], names: &'n [String]) -> impl Iterator<Item = (&'n str, Vec<u8>)> {
+    pairs(form).filter_map(move |pair| {
+        names.iter().find_map(|name| Some((name.as_str(), value_if_named(pair, name)?)))
     })
 }
 
@@ -33,10 +58,9 @@ pub(super) fn url_encoded(
     paths: &[&[String]],
 ) -> Result<Vec<Field>, FieldError> {
     let mut search = Search::new(paths);
-    for (name, value) in pairs(form) {
-        if search.wants(&name) {
-            search.add(&name, &decoding.form_value(&decoded(value)))?;
-        }
+    let names: Vec<_> = search.candidates.iter().map(|candidate| candidate.name.clone()).collect();
+    for (name, value) in values_of(form, &names) {
+        search.add(name.as_bytes(), &decoding.form_value(&value))?;
     }
     Ok(search.fields)
 }
@@ -80,8 +104,8 @@ pub(super) fn values(
     decoding: Decoding,
     path: &[String],
 ) -> Vec<String> {
-    let names = [in_brackets(&path.join(".")), Some(path.join("."))];
-    let is_wanted = |name: &[u8]| names.iter().flatten().any(|wanted| wanted.as_bytes() == name);
+    let names: Vec<_> = in_brackets(&path.join(".")).into_iter().chain([path.join(".")]).collect();
+    let is_wanted = |name: &[u8]| names.iter().any(|wanted| wanted.as_bytes() == name);
 
     if let Some(parts) = multipart::parts(content_type, body) {
         let mut values = Vec::new();
@@ -101,8 +125,7 @@ pub(super) fn values(
         return Vec::new();
     }
 
-    let wanted = pairs(body).filter(|(name, _)| is_wanted(name));
-    wanted.map(|(_, value)| decoding.form_value(&decoded(value)).into_owned()).collect()
+    values_of(body, &names).map(|(_, value)| decoding.form_value(&value).into_owned()).collect()
 }
 
 /// A part can declare its own charset.

@@ -21,7 +21,7 @@ use std::borrow::Cow;
 
 pub(crate) use beginning::OPEN;
 pub(crate) use field::Field;
-pub(crate) use form::pairs;
+pub(crate) use form::values_named;
 pub use text::{Charset, Decoding};
 
 use crate::fingerprint::multipart::HeaderValue;
@@ -122,7 +122,7 @@ impl<'a> Body<'a> {
         let json::Merged { values, are_all_nested } = parsed.merge();
         if is_valid || text.trim_ascii().is_empty() {
             // `read_plain` knows no names with dots, and decodes no charsets.
-            let is_plain = are_all_nested && !is_declared_form && text == self.bytes;
+            let is_plain = are_all_nested && !is_declared_form && std::ptr::eq(text, self.bytes);
             return Fields { is_plain, ..self.with_fields(values, Reading::Complete) };
         }
 

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use super::{Request, Spelling};
 use crate::config::{Part, Target};
-use crate::fingerprint::{cookie_values, decoded};
-use crate::http::body_fields::{Body, Field, pairs};
+use crate::fingerprint::cookie_values;
+use crate::http::body_fields::{Body, Field, values_named};
 use crate::key::{FieldError, KeyError};
 
 impl<T: AsRef<[u8]>> Request<'_, T> {
@@ -74,9 +74,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let target = self.lines(":path").next().unwrap_or_default();
         let target = target.split(|byte| *byte == b'#').next().unwrap_or_default();
         let query = target.splitn(2, |byte| *byte == b'?').nth(1).unwrap_or_default();
-        pairs(query)
-            .filter(move |(parameter, _)| parameter == name.as_bytes())
-            .map(|(_, value)| decoded(value))
+        values_named(query, name)
     }
 
     /// Calls `then` with the body, together with the type and the encodings that the headers

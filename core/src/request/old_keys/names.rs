@@ -3,7 +3,7 @@
 //! 0.2.0 identified a webhook event by its id alone, which a sender's `first_id` names. 0.3.0 could
 //! parse fewer bodies, and then used the rule's `key.fallback`.
 
-use crate::http::body_fields::{Body, FORM, Field, Fields, Reading, json};
+use crate::http::body_fields::{Body, FORM, Field, Fields, Reading, json, values_named};
 use crate::http::syntax::is_media_type;
 use crate::key::KeyError;
 use crate::request::find_key::Found;
@@ -52,12 +52,9 @@ impl<'a> Body<'a> {
         let mut fields = self.without_fields(paths, Reading::Complete);
 
         if is_media_type(self.content_type, FORM) {
-            let wanted_names: Vec<_> = paths.iter().map(|path| path.join(".")).collect();
-            for (name, value) in form_urlencoded::parse(self.bytes) {
-                for (wanted_name, field) in wanted_names.iter().zip(&mut fields.values) {
-                    if *wanted_name == name {
-                        field.add(Field::Text(value.clone().into_owned()));
-                    }
+            for (path, field) in paths.iter().zip(&mut fields.values) {
+                for value in values_named(self.bytes, &path.join(".")) {
+                    field.add(Field::Text(String::from_utf8_lossy(&value).into_owned()));
                 }
             }
             if self.is_form(self.bytes, &fields.values) {

@@ -23,12 +23,6 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     pub fn as_guessed(&self) -> Option<Self> {
         let content_type =
             HeaderValue::parse(self.lines("content-type").next().unwrap_or_default());
-        let has_escaped_byte = memchr::memchr_iter(b'%', self.body).any(|percent| {
-            matches!(
-                self.body.get(percent + 1),
-                Some(b'0' | b'8'..=b'9' | b'a'..=b'f' | b'A'..=b'F')
-            )
-        });
 
         // Both ways read ASCII alike, and valid UTF-8 unless it has the character for invalid bytes.
         // A compressed body is neither, and the parts of a multipart body have their own charsets.
@@ -41,10 +35,23 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
 
         let may_differ = !is_alike
             || ["\0", "\u{fffd}", "\\uff", "\\uFF"].iter().any(has)
-            || has_escaped_byte
+            || has_escape_beyond_ascii(self.body)
             || self.is_json_as_form();
         may_differ.then_some(Self { decoding: Decoding::Guessed, ..*self })
     }
+}
+
+/// Whether `body` has an escape such as `%C3` or `%00`.
+fn has_escape_beyond_ascii(body: &[u8]) -> bool {
+    let Some(rest) = memchr::memchr(b'%', body).and_then(|first| body.get(first..)) else {
+        return false;
+    };
+
+    // A form can have an escape every few bytes. Without a branch, the compiler checks 16 at once.
+    rest.iter().zip(rest.iter().skip(1)).fold(false, |has_any, (&first, &digit)| {
+        let is_letter = (digit | 0x20).wrapping_sub(b'a') < 6;
+        has_any | ((first == b'%') & (is_letter | (digit == b'0') | (digit | 1 == b'9')))
+    })
 }
 
 impl Rule {
