@@ -48,6 +48,8 @@ pub(super) struct Execution {
     pub(super) claim_may_have_landed: bool,
     /// The bytes that the worker's memory accounting currently charges to this execution.
     pub(super) bytes: u64,
+    /// The bytes that are reserved for the response, until that has come.
+    pub(super) reserved: u64,
     pub(super) request: RequestFacts,
     pub(super) internal_redirect: InternalRedirect,
     /// How the upstream's final response was classified. Kept even if the response's body is not
@@ -344,6 +346,7 @@ impl Execution {
             tries: 0,
             claim_may_have_landed: false,
             bytes,
+            reserved: 0,
             request: RequestFacts {
                 delivery,
                 cross_origin,
@@ -386,6 +389,13 @@ impl Execution {
         let bytes_now = self.bytes_in_use();
         ledger.change(self.client(), self.bytes, bytes_now);
         self.bytes = bytes_now;
+
+        // Duplicates that wait share one response, and a late response may never come.
+        let expects_response = matches!(self.stage, Stage::Claiming { .. } | Stage::Executing);
+        if self.reserved > 0 && !expects_response {
+            ledger.end_reservation(self.client(), self.reserved);
+            self.reserved = 0;
+        }
     }
 
     fn bytes_in_use(&self) -> u64 {

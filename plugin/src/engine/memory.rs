@@ -21,6 +21,9 @@ pub struct Usage {
 pub struct Ledger {
     total: Usage,
     clients: BTreeMap<String, Usage>,
+    /// The bytes that are reserved for large responses which have yet to come. `total` lacks them.
+    reserved: u64,
+    reserved_by_client: BTreeMap<String, u64>,
 }
 
 /// A worker's limit on concurrent executions, or on the memory that they use.
@@ -73,7 +76,7 @@ impl Ledger {
     /// A ledger that starts at the usage `total`, with nothing charged to any client.
     #[must_use]
     pub fn of(total: Usage) -> Self {
-        Self { total, clients: BTreeMap::new() }
+        Self { total, ..Self::default() }
     }
 
     /// The requests in flight and their memory, summed over all clients.
@@ -127,6 +130,36 @@ impl Ledger {
         let total = self.total.plus(other.total);
         let limit = Limit { max: limits.bytes_max, client_percent: limits.client_percent };
         limit.allows(own.bytes, total.bytes, bytes)
+    }
+
+    /// Whether `client` may reserve `bytes` for a response. The only reservation may have any size.
+    pub(super) fn can_reserve(&self, client: &str, bytes: u64, limits: &Limits) -> bool {
+        if bytes == 0 || self.reserved == 0 {
+            return true;
+        }
+
+        let own_reserved = self.reserved_by_client.get(client).copied().unwrap_or(0);
+        let own = self.of_client(client).bytes.saturating_add(own_reserved);
+        let limit = Limit { max: limits.bytes_max, client_percent: limits.client_percent };
+        limit.allows(own, self.total.bytes.saturating_add(self.reserved), bytes)
+    }
+
+    pub(super) fn reserve(&mut self, client: &str, bytes: u64) {
+        if bytes > 0 {
+            let own = self.reserved_by_client.entry(client.to_owned()).or_default();
+            *own = own.saturating_add(bytes);
+            self.reserved = self.reserved.saturating_add(bytes);
+        }
+    }
+
+    pub(super) fn end_reservation(&mut self, client: &str, bytes: u64) {
+        self.reserved = self.reserved.saturating_sub(bytes);
+        if let Some(own) = self.reserved_by_client.get_mut(client) {
+            *own = own.saturating_sub(bytes);
+            if *own == 0 {
+                self.reserved_by_client.remove(client);
+            }
+        }
     }
 
     fn of_client(&self, client: &str) -> Usage {

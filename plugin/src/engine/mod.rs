@@ -79,7 +79,8 @@ pub use memory::{Ledger, Usage};
 use admission::Admission;
 use admission::delay::Delay;
 use admission::outage::Health;
-use admission::queue::{NewRequest, Queue};
+use admission::queue::{NewRequest, Queue, WaitsFor};
+use admission::response_sizes::{Endpoint, ResponseSizes};
 use batch::lanes::{Batch, Lanes};
 use batch::pacing::Gathering;
 use clock::ClockEstimate;
@@ -124,6 +125,7 @@ pub struct Engine {
     /// The duplicates that wait for a running request.
     waits: WaitQueues,
     memory: Ledger,
+    response_sizes: ResponseSizes,
     /// Counts the upstream calls that may stay open after their timeout, for a late response.
     allowance: Allowance,
     /// Sent requests, kept to repeat a call that turns out not to have reached the upstream.
@@ -170,6 +172,7 @@ impl Engine {
             round_trip: RoundTrip::default(),
             waits: WaitQueues::default(),
             memory: Ledger::default(),
+            response_sizes: ResponseSizes::default(),
             allowance: Allowance::default(),
             kept_calls: send::KeptCalls::default(),
             paused_ends: Vec::new(),
@@ -257,6 +260,7 @@ impl Engine {
                     let request = NewRequest {
                         stream,
                         bytes: request.bytes(),
+                        endpoint: Endpoint::of(request.rule, &request.claim),
                         guarded: request,
                         cluster,
                         arrived_us: now_us,
@@ -303,9 +307,9 @@ impl Engine {
         self.trim_kept_calls(now_us, &mut out);
 
         // Queued requests fill up the next call. Once that has left, there is room for more.
-        self.admit_queued(now_us, &mut out);
+        self.admit_queued(WaitsFor::Place, now_us, &mut out);
         self.flush(now_us, &mut out);
-        while self.admit_queued(now_us, &mut out) {
+        while self.admit_queued(WaitsFor::Place, now_us, &mut out) {
             self.flush(now_us, &mut out);
         }
         self.balance_queue(now_us, &mut out);
@@ -380,6 +384,7 @@ impl Engine {
         let is_kept = self.keep_for_late_response(id);
         if !is_kept && let Some(execution) = self.executions.remove(&id) {
             self.memory.remove(execution.client(), execution.bytes);
+            self.memory.end_reservation(execution.client(), execution.reserved);
         }
     }
 

@@ -161,7 +161,9 @@ pub(super) struct Limits {
     /// limit because Envoy's connection limits do not count detached requests.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTIONS_MAX)))]
     pub(super) executions_max: u32,
-    /// How many bytes of bodies the filter holds in memory, up to 512 MiB. Further requests get 503.
+    /// How many bytes of bodies a worker holds in memory, up to 512 MiB. A request whose own body does
+    /// not fit gets 503. A request also reserves the size of its endpoint's recent responses. If that
+    /// does not fit, the request waits for up to 10 s before it runs, and otherwise gets 503.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = BYTES_MAX)))]
     pub(super) bytes_max: u64,
     /// How many duplicates can wait for an outcome, 0 to 65,536. Further duplicates get 409 at once.

@@ -10,23 +10,28 @@
 //! that is late has only a few of them under way: more would lengthen each turn of its
 //! event loop, and so delay all calls.
 //!
+//! A request whose response will be large also needs memory for that response, which stays reserved
+//! until the response is there. Other requests ignore these reservations, and so never wait for them.
+//!
 //! A session's request (`one_at_a_time`) never waits in the queue. A server keeps the first
 //! response of a double click only for a short time, so a wait could pay twice.
 
 pub(super) mod delay;
 pub(super) mod outage;
 pub(super) mod queue;
+pub(super) mod response_sizes;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use latchkey_core::config::{Execute, ExecuteTo, Limits};
+use latchkey_core::config::{Config, Execute, ExecuteTo, Limits};
 
-use self::queue::NewRequest;
+use self::queue::{NewRequest, WaitsFor};
+use self::response_sizes::ResponseSizes;
 use super::batch::OPERATIONS_MAX;
 use super::client::{overloaded, state_failure};
 use super::execution::Execution;
-use super::{Command, Engine, Usage};
+use super::{Command, Engine, Ledger, Usage};
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
 
@@ -70,14 +75,17 @@ impl Engine {
             return self.refuse(&request, out);
         }
 
-        let is_next =
-            request.is_session() || (!self.queue.has_client(client) && self.takes_claims(now_us));
-        if is_next && self.memory.add(client, request.bytes, &self.config.limits) {
+        let reserved = request.reservation(&self.response_sizes, &self.config.limits);
+        let waits_for = if reserved > 0 { WaitsFor::Memory } else { WaitsFor::Place };
+        let is_next = request.is_session()
+            || (!self.queue.has_earlier(&request, waits_for) && self.takes_claims(now_us));
+        if is_next && request.fits(reserved, &self.memory, &self.config.limits) {
             self.start_execution(request, now_us, out);
         } else if request.is_session() && self.is_outage(now_us) {
             self.give_up_without_claim(&request, out);
         } else if !request.is_session() && self.may_queue(client, now_us) {
-            self.queue.push(NewRequest { was_server_awaited: self.awaits_server(), ..request });
+            let was_server_awaited = self.awaits_server();
+            self.queue.push(NewRequest { was_server_awaited, ..request }, waits_for);
         } else {
             if self.admission.refused_clients.len() < REFUSED_CLIENTS_MAX {
                 Rc::make_mut(&mut self.admission.refused_clients).insert(client.to_owned());
@@ -87,18 +95,21 @@ impl Engine {
     }
 
     /// Gives the free places to queued requests. Returns whether any has got one.
-    pub(super) fn admit_queued(&mut self, now_us: u64, out: &mut Vec<Command>) -> bool {
+    pub(super) fn admit_queued(
+        &mut self,
+        waits_for: WaitsFor,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) -> bool {
         let mut has_admitted = false;
         while !self.queue.is_empty() && self.takes_claims(now_us) {
-            let Self { queue, memory, config, .. } = self;
+            let Self { queue, memory, config: Config { limits, .. }, response_sizes, .. } = self;
             let fits = |request: &NewRequest| {
-                let needed = Usage { executions: 1, bytes: request.bytes };
-                memory.has_room(request.client(), needed, &config.limits)
+                request.fits(request.reservation(response_sizes, limits), memory, limits)
             };
-            let Some(request) = queue.pop_next(fits) else { break };
+            let Some(request) = queue.pop_next(waits_for, fits) else { break };
 
             self.log_queued(&request, now_us, out);
-            self.memory.add_unchecked(request.client(), request.bytes);
             self.admission.moved_us = self.delay.working_us(now_us);
             self.start_execution(request, now_us, out);
             has_admitted = true;
@@ -109,20 +120,31 @@ impl Engine {
     /// Answers the queued requests that have waited too long.
     pub(super) fn time_out_queued(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.queue.drop_gone();
+        self.time_out_those_waiting_for(WaitsFor::Place, now_us, out);
+        self.time_out_those_waiting_for(WaitsFor::Memory, now_us, out);
+    }
 
+    fn time_out_those_waiting_for(
+        &mut self,
+        waits_for: WaitsFor,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
         // After a failed call, probes will show whether this is an outage or overload.
         let is_outage = self.is_outage(now_us);
         let is_cause_known = is_outage || !self.health.is_in_doubt();
+        // A service may need seconds for a large response, so a wait for memory shows no stall.
+        let can_be_in_vain = is_cause_known && (is_outage || waits_for == WaitsFor::Place);
 
         let patience_us = self.client_wait_max_us();
         let working_us = self.delay.working_us(now_us);
         let moved_us = self.admission.moved_us;
         let has_waited_in_vain = |request: &NewRequest| {
             let waited_us = working_us.saturating_sub(request.arrived_working_us.max(moved_us));
-            is_cause_known && waited_us >= patience_us
+            can_be_in_vain && waited_us >= patience_us
         };
         let wait_max_us = OVERLOAD_WAIT_MAX_US.saturating_add(patience_us);
-        let overdue = self.queue.take_overdue(|request| {
+        let overdue = self.queue.take_overdue(waits_for, |request| {
             has_waited_in_vain(request) || now_us.saturating_sub(request.arrived_us) >= wait_max_us
         });
 
@@ -153,11 +175,13 @@ impl Engine {
     /// Refuses queued requests while the responses of admitted ones need their memory, and forgets
     /// the refused clients for which there is room again.
     pub(super) fn balance_queue(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        while !self.queue.is_empty()
-            && self.usage().bytes > self.config.limits.bytes_max
-            && let Some(request) = self.queue.pop_next(|_| true)
-        {
-            self.refuse(&request, out);
+        for waits_for in [WaitsFor::Memory, WaitsFor::Place] {
+            while !self.queue.is_empty()
+                && self.usage().bytes > self.config.limits.bytes_max
+                && let Some(request) = self.queue.pop_next(waits_for, |_| true)
+            {
+                self.refuse(&request, out);
+            }
         }
 
         if self.admission.refused_clients.is_empty() {
@@ -204,12 +228,13 @@ impl Engine {
         self.queue.ledger().has_room(client, Usage { executions: 1, bytes: 0 }, &limits)
     }
 
-    /// Starts the execution of a `request` whose memory is counted already.
+    /// Starts the execution of a `request` that fits, and counts its memory.
     fn start_execution(&mut self, request: NewRequest, now_us: u64, out: &mut Vec<Command>) {
         self.admission.is_stalled = false;
         let waited_us = self.delay.working_us(now_us).saturating_sub(request.arrived_working_us);
         let give_up_us = now_us.saturating_add(self.client_wait_max_us().saturating_sub(waited_us));
         let is_session = request.is_session();
+        let reserved = request.reservation(&self.response_sizes, &self.config.limits);
 
         let NewRequest { stream, guarded, cluster, bytes, arrived_us, .. } = request;
         let Some(rule) = self.config.rules.get(guarded.rule) else { return };
@@ -228,6 +253,9 @@ impl Engine {
         let mut execution =
             Box::new(Execution::new(stream, *guarded, bytes, cluster, arrived_us, give_up_us));
         execution.lost_before_us = self.delay.lost_us();
+        execution.reserved = reserved;
+        self.memory.add_unchecked(execution.client(), bytes);
+        self.memory.reserve(execution.client(), reserved);
         self.executions.insert(id, execution);
 
         if joins_waiters {
@@ -270,6 +298,20 @@ impl Engine {
 impl NewRequest {
     fn is_session(&self) -> bool {
         self.guarded.claim.subject.is_session
+    }
+
+    /// The memory to reserve for the response. None for a small one: `executions_max` of those fit
+    /// into `bytes_max`.
+    fn reservation(&self, sizes: &ResponseSizes, limits: &Limits) -> u64 {
+        let predicted = sizes.predict(self.endpoint);
+        let is_small = predicted.saturating_mul(limits.executions_max.into()) <= limits.bytes_max;
+        if is_small { 0 } else { predicted }
+    }
+
+    /// Whether `limits` allow an execution for this request, with `reserved` bytes for its response.
+    fn fits(&self, reserved: u64, memory: &Ledger, limits: &Limits) -> bool {
+        memory.has_room(self.client(), Usage { executions: 1, bytes: self.bytes }, limits)
+            && memory.can_reserve(self.client(), reserved, limits)
     }
 
     fn answer(&self, response: HttpResponse) -> Command {

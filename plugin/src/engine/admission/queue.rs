@@ -1,11 +1,14 @@
 //! The queue in which new requests wait before their claim: for a place among the worker's
-//! executions, or for the end of an outage. The parent module decides who enters and leaves it.
+//! executions, for memory for a large response, or for the end of an outage. The parent module
+//! decides who enters and leaves it.
 //!
 //! Clients take turns, so a client with one request does not wait behind another's thousands.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
+use super::response_sizes::Endpoint;
 use crate::engine::memory::Ledger;
 use crate::request::Guarded;
 
@@ -14,6 +17,7 @@ use crate::request::Guarded;
 pub(in crate::engine) struct NewRequest {
     pub(in crate::engine) stream: u32,
     pub(in crate::engine) guarded: Box<Guarded>,
+    pub(in crate::engine) endpoint: Endpoint,
     /// The cluster that the route chose.
     pub(in crate::engine) cluster: Option<String>,
     /// The memory that the request uses.
@@ -26,26 +30,70 @@ pub(in crate::engine) struct NewRequest {
     pub(in crate::engine) was_server_awaited: bool,
 }
 
+/// What a queued request waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine) enum WaitsFor {
+    Place,
+    /// Memory for its large response, and then a place.
+    Memory,
+}
+
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Queue {
-    /// Each client's requests, oldest first. No list is empty.
-    by_client: BTreeMap<String, VecDeque<NewRequest>>,
-    /// The client that had the last turn.
-    last_served: String,
+    /// One line for each client.
+    for_place: Lines,
+    /// One line for each client and endpoint, so that no payment waits behind exports.
+    for_memory: Lines,
     ledger: Ledger,
     /// Streams whose clients have hung up since the last [`Self::drop_gone`].
     gone: BTreeSet<u32>,
+}
+
+/// Lines of requests that take turns.
+#[derive(Debug, Default)]
+struct Lines {
+    /// Each line's requests, oldest first. No line is empty.
+    by_name: BTreeMap<String, VecDeque<NewRequest>>,
+    /// The line that had the last turn.
+    last_served: String,
 }
 
 impl NewRequest {
     pub(in crate::engine) fn client(&self) -> &str {
         &self.guarded.claim.subject.client
     }
+
+    fn line(&self, waits_for: WaitsFor) -> Cow<'_, str> {
+        match waits_for {
+            WaitsFor::Place => self.client().into(),
+            WaitsFor::Memory => format!("{} {}", self.client(), self.endpoint.digest).into(),
+        }
+    }
+}
+
+impl Lines {
+    /// Takes the oldest request of the next line in turn whose oldest request `fits`.
+    fn pop_next(&mut self, fits: impl Fn(&NewRequest) -> bool) -> Option<NewRequest> {
+        let last = self.last_served.as_str();
+        let later_lines = self.by_name.range::<str, _>((Excluded(last), Unbounded));
+        let earlier_lines = self.by_name.iter().take_while(|(name, _)| name.as_str() <= last);
+        let (name, _) = later_lines
+            .chain(earlier_lines)
+            .find(|(_, requests)| requests.front().is_some_and(&fits))?;
+        self.last_served.clone_from(name);
+
+        let requests = self.by_name.get_mut(&self.last_served)?;
+        let request = requests.pop_front();
+        if requests.is_empty() {
+            self.by_name.remove(&self.last_served);
+        }
+        request
+    }
 }
 
 impl Queue {
     pub(in crate::engine) fn is_empty(&self) -> bool {
-        self.by_client.is_empty()
+        self.for_place.by_name.is_empty() && self.for_memory.by_name.is_empty()
     }
 
     /// The number and the memory of the queued requests.
@@ -53,36 +101,32 @@ impl Queue {
         &self.ledger
     }
 
+    /// Whether a request of `client` waits for a place.
     pub(in crate::engine) fn has_client(&self, client: &str) -> bool {
-        self.by_client.contains_key(client)
+        self.for_place.by_name.contains_key(client)
     }
 
-    pub(in crate::engine) fn push(&mut self, request: NewRequest) {
+    /// Whether an earlier request has its turn before `request`.
+    pub(in crate::engine) fn has_earlier(&self, request: &NewRequest, waits_for: WaitsFor) -> bool {
+        self.has_client(request.client())
+            || (waits_for == WaitsFor::Memory
+                && self.for_memory.by_name.contains_key(&*request.line(waits_for)))
+    }
+
+    pub(in crate::engine) fn push(&mut self, request: NewRequest, waits_for: WaitsFor) {
         self.ledger.add_unchecked(request.client(), request.bytes);
-        self.by_client.entry(request.client().to_owned()).or_default().push_back(request);
+        let line = request.line(waits_for).into_owned();
+        self.parts(waits_for).0.by_name.entry(line).or_default().push_back(request);
     }
 
-    /// Takes the oldest request of the next client in turn whose oldest request `fits`.
+    /// Takes the next request in turn that `fits`, and whose client is still there.
     pub(in crate::engine) fn pop_next(
         &mut self,
+        waits_for: WaitsFor,
         fits: impl Fn(&NewRequest) -> bool,
     ) -> Option<NewRequest> {
         loop {
-            let last = self.last_served.as_str();
-            let later_clients = self.by_client.range::<str, _>((Excluded(last), Unbounded));
-            let earlier_clients =
-                self.by_client.iter().take_while(|(name, _)| name.as_str() <= last);
-            let (client, _) = later_clients
-                .chain(earlier_clients)
-                .find(|(_, requests)| requests.front().is_some_and(&fits))?;
-            self.last_served.clone_from(client);
-
-            let requests = self.by_client.get_mut(&self.last_served)?;
-            let request = requests.pop_front()?;
-            if requests.is_empty() {
-                self.by_client.remove(&self.last_served);
-            }
-
+            let request = self.parts(waits_for).0.pop_next(&fits)?;
             self.ledger.remove(request.client(), request.bytes);
             if !self.gone.remove(&request.stream) {
                 return Some(request);
@@ -90,15 +134,17 @@ impl Queue {
         }
     }
 
-    /// Takes each client's oldest requests, for as long as they are `overdue`.
+    /// Takes each line's oldest requests, for as long as they are `overdue`.
     pub(in crate::engine) fn take_overdue(
         &mut self,
+        waits_for: WaitsFor,
         is_overdue: impl Fn(&NewRequest) -> bool,
     ) -> Vec<NewRequest> {
+        let (lines, ledger) = self.parts(waits_for);
         let mut overdue = Vec::new();
-        self.by_client.retain(|client, requests| {
+        lines.by_name.retain(|_, requests| {
             while let Some(request) = requests.pop_front_if(|request| is_overdue(request)) {
-                self.ledger.remove(client, request.bytes);
+                ledger.remove(request.client(), request.bytes);
                 overdue.push(request);
             }
             !requests.is_empty()
@@ -121,15 +167,24 @@ impl Queue {
             return;
         }
 
-        self.by_client.retain(|client, requests| {
-            requests.retain(|request| {
-                let is_gone = gone.contains(&request.stream);
-                if is_gone {
-                    self.ledger.remove(client, request.bytes);
-                }
-                !is_gone
+        for lines in [&mut self.for_place, &mut self.for_memory] {
+            lines.by_name.retain(|_, requests| {
+                requests.retain(|request| {
+                    let is_gone = gone.contains(&request.stream);
+                    if is_gone {
+                        self.ledger.remove(request.client(), request.bytes);
+                    }
+                    !is_gone
+                });
+                !requests.is_empty()
             });
-            !requests.is_empty()
-        });
+        }
+    }
+
+    const fn parts(&mut self, waits_for: WaitsFor) -> (&mut Lines, &mut Ledger) {
+        match waits_for {
+            WaitsFor::Place => (&mut self.for_place, &mut self.ledger),
+            WaitsFor::Memory => (&mut self.for_memory, &mut self.ledger),
+        }
     }
 }

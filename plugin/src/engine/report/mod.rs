@@ -29,6 +29,7 @@ use latchkey_core::request::cookies;
 use latchkey_core::time::StoreTime;
 
 use self::result::ExecutionResult;
+use super::admission::response_sizes::Endpoint;
 use super::client::Stored;
 use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
 use super::memory::Usage;
@@ -94,6 +95,10 @@ impl Engine {
             return;
         }
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
+
+        let is_success = matches!(result, CallResult::Ended { status: Some(200..300), .. });
+        let endpoint = Endpoint::of(execution.rule, &execution.claim);
+        self.response_sizes.note(endpoint, result.bytes(), is_success);
 
         execution.lost_before_us = self.delay.lost_us();
         if execution.claim.subject.is_session {

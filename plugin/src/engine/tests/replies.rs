@@ -47,6 +47,11 @@ impl Fixture {
     }
 }
 
+/// A refusal that ends any claim.
+pub(super) fn retry_later() -> wire::Result {
+    refused(Verdict::RetryLater { after_us: 0 })
+}
+
 /// Grants the only claim of `call`, as its first attempt.
 pub(super) fn claimed(call: &StateCall, lease_left_us: u64) -> wire::Result {
     assert_eq!(call.operations.len(), 1);
