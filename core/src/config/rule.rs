@@ -61,6 +61,8 @@ pub struct Rule {
     pub previous: Vec<Previous>,
     /// How the upstream is called.
     pub execute: Execute,
+    /// Whether the call to the internal listener has the [context](crate::request::context).
+    pub sends_context: bool,
     /// Whether the rule's `execute` sets none of `direct`, `cluster` and `attached`. The filter then calls the
     /// upstream directly, but a tool that generates Envoy's configuration may choose another of these modes.
     pub has_default_execute: bool,

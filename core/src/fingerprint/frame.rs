@@ -11,7 +11,8 @@ use sha2::{Digest, Sha256};
 use super::json::{self, Numbers};
 use super::{
     BodyMode, DottedNames, Format, HostMode, LARGE_BYTES, Parts, Recipe, RequestDigest,
-    VERSION_IGNORE, VERSION_JSON, VERSION_LARGE, VERSION_RAW, VERSION_VALUES, cookie_values, query,
+    VERSION_IGNORE, VERSION_JSON, VERSION_LARGE, VERSION_LARGE_JSON, VERSION_LARGE_VALUES,
+    VERSION_RAW, VERSION_VALUES, cookie_values, query,
 };
 
 /// The hash input for a request's fingerprint. The host is left out, and added when the digest is
@@ -32,6 +33,20 @@ struct HashedBody<'a> {
     version: u32,
     content_type: Cow<'a, [u8]>,
     bytes: Cow<'a, [u8]>,
+}
+
+impl HashedBody<'_> {
+    /// This body with a digest in place of its canonical JSON. `None` if it is small, or no JSON.
+    fn with_digest_of_json(&self) -> Option<Self> {
+        let version = match self.version {
+            _ if self.bytes.len() < LARGE_BYTES => return None,
+            VERSION_JSON => VERSION_LARGE_JSON,
+            VERSION_VALUES => VERSION_LARGE_VALUES,
+            _ => return None,
+        };
+        let digest = blake3::hash(&self.bytes).as_bytes().to_vec();
+        Some(Self { version, content_type: self.content_type.clone(), bytes: digest.into() })
+    }
 }
 
 impl Framed {
@@ -77,8 +92,13 @@ impl Recipe {
     /// version, so it only equals the same bytes, and never a body that was read as JSON.
     #[must_use]
     pub fn digest(&self, request: &Parts<'_>) -> RequestDigest {
-        let body = self.hashed_body(request);
-        self.frame(request, body.as_ref()).digest(request.authority)
+        self.framed(request).digest(request.authority)
+    }
+
+    /// Builds the fingerprint's hash input.
+    #[must_use]
+    pub fn framed(&self, request: &Parts<'_>) -> Framed {
+        self.frame(request, self.hashed_body(request).as_ref())
     }
 
     /// Builds the fingerprint's hash input for each of `recipes`. Recipes with the same body
@@ -157,6 +177,9 @@ impl Recipe {
     /// Joins the compared parts of `request`. `body` is `None` under [`BodyMode::Ignore`].
     fn frame(&self, request: &Parts<'_>, body: Option<&HashedBody<'_>>) -> Framed {
         let Some(body) = body else { return self.frame_without_body(request) };
+        // Keys that were stored without implied headers have all of their JSON in the input.
+        let shortened = if self.implied.is_some() { body.with_digest_of_json() } else { None };
+        let body = shortened.as_ref().unwrap_or(body);
 
         // 256 bytes are a guess at the size of everything but the body.
         let mut bytes = Vec::with_capacity(body.bytes.len() + 256);

@@ -56,6 +56,11 @@ const VERSION_VALUES: u32 = 5;
 /// The fingerprint format version under [`BodyMode::Ignore`], where at most headers count.
 const VERSION_IGNORE: u32 = 6;
 
+/// The versions of a fingerprint with the BLAKE3 digest of a large JSON value in it, in place of
+/// [`VERSION_JSON`] and [`VERSION_VALUES`].
+const VERSION_LARGE_JSON: u32 = 7;
+const VERSION_LARGE_VALUES: u32 = 8;
+
 /// From this size on, the bytes of a body are hashed with BLAKE3. In WebAssembly it is four times
 /// as fast as SHA-256.
 const LARGE_BYTES: usize = 4096;

@@ -123,8 +123,8 @@ pub struct Claim {
     /// scheme and port. For an unauthenticated webhook, digests of its
     /// [body](crate::request::recipient::Recipient::signed_body) are appended.
     pub deliveries: Vec<[u8; 32]>,
-    /// Whether the gateway has skipped computing `deliveries`, the digests that recognise a request
-    /// which follows a redirect. Few records need them.
+    /// Whether the claim lacks `deliveries`, and [perhaps](Self::may_omit_fingerprints) all
+    /// fingerprints but the one for a new record. The server asks for the rest if it needs that.
     pub omits_deliveries: bool,
 }
 
@@ -138,6 +138,16 @@ impl Claim {
     #[must_use]
     pub const fn is_late(&self) -> bool {
         self.waited || self.age_us > LATE_CLAIM_US
+    }
+
+    /// Whether a brief claim may lack the fingerprints of older settings. Without a key, the
+    /// fingerprint says which of an order's or a session's requests is retried. A webhook with
+    /// another fingerprint can take the key from a forgery.
+    #[must_use]
+    pub fn may_omit_fingerprints(&self) -> bool {
+        !self.subject.key.is_empty()
+            && !self.subject.is_session
+            && !self.terms.allows_forged_events()
     }
 
     /// Replaces credentials with their digests in the key's current and previous identifiers. See

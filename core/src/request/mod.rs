@@ -1,6 +1,7 @@
 //! What a rule reads from a request, and does to the request and its response.
 
 pub mod age;
+pub mod context;
 pub mod cookies;
 pub mod cors;
 pub mod find_key;

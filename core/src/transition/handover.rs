@@ -14,7 +14,7 @@
 
 use super::{Env, Safeguard, forgery};
 use crate::fingerprint::{Candidate, Fingerprint};
-use crate::operation::{Claim, Event, FilterEvent, Verdict};
+use crate::operation::{Claim, Verdict};
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::{HOPS_MAX, Hop, Record, Sealed, State, Trail};
 
@@ -208,11 +208,4 @@ impl Record {
             trail.is_bound = true;
         }
     }
-}
-
-/// Whether `event` is a claim that has left out its redirect digests, although `record` needs them
-/// to decide.
-pub(super) fn lacks_redirect_digests(record: Option<&Record>, event: &Event) -> bool {
-    let Event::Filter { event: FilterEvent::Claim(claim), .. } = event else { return false };
-    claim.omits_deliveries && record.is_some_and(Record::needs_deliveries)
 }

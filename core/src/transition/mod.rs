@@ -45,6 +45,7 @@
 //! No transition checks an operation's `void_after`. The store does.
 
 mod answer;
+mod brief;
 mod claim;
 pub mod duplicates;
 mod forgery;
@@ -118,7 +119,7 @@ pub struct Step {
 /// Applies `event` to `record`, which is `None` if it does not exist.
 #[must_use]
 pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
-    if handover::lacks_redirect_digests(record.as_ref(), event) {
+    if brief::is_too_brief(record.as_ref(), event) {
         return Step::unchanged(record, Reply::ClaimAgain(Detour::Deliveries));
     }
 

@@ -1,9 +1,6 @@
-//! `envoy-config --into`: builds the Latchkey filter, and puts it before the router. Its *carriers*
-//! are the filters on both sides of it. They put values that only the outer
-//! listener knows, such as the client's address, into headers for an internal listener.
+//! `envoy-config --into`: builds the Latchkey filter, and puts it before the router.
 //!
-//! Our *helpers* are the carriers and the [`route_refresher`]. A `Guard` is a Latchkey filter that
-//! the file already has. A filter is *attached* if it passes requests on to the later filters, and
+//! A `Guard` is a Latchkey filter that the file already has. A filter is *attached* if it passes requests on to the later filters, and
 //! does not send them upstream itself.
 //!
 //! Each index refers to the list in the user's file. Filters that are inserted before the same
@@ -15,12 +12,11 @@ use latchkey_core::config::Config;
 use serde_json::{Value, json};
 
 use super::filters;
-use super::inner::Carriers;
 use super::plan::{Plan, Target};
 use super::request::IntoRequest;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
-use crate::read::{CARRIERS_AFTER, CARRIERS_BEFORE, Filter, Guard, Manager, ROUTE_REFRESHER};
+use crate::read::{Filter, Guard, Manager, ROUTE_REFRESHER};
 
 const FILE: &str = "latchkey_plugin.wasm";
 /// The JSON pointer to the Wasm plugin within an item of `http_filters`.
@@ -33,14 +29,13 @@ const COMMENT: &str = "Latchkey guards the requests that match its rules.";
 /// Ends the comment above the first of our filters.
 const NEW_FILTERS: &str = "Add your own filters above this line.";
 
-/// Plans to put the filter with these `rules` before the router, between its `carriers`. An
-/// existing filter is updated, and moved if necessary.
+/// Plans to put the filter with these `rules` before the router. An existing
+/// filter is updated, and moved if necessary.
 pub(super) fn place(
     target: &Target<'_>,
     rules: &Document,
     request: &IntoRequest,
     is_attached: bool,
-    carriers: &Carriers,
     plan: &mut Plan,
 ) -> Result<(), InputError> {
     let all = &target.manager.filters;
@@ -57,16 +52,10 @@ pub(super) fn place(
         move_cors_before(list.path(), all, end, plan);
     }
 
-    let mut helpers: Vec<Value> = route_refresher(target.manager).into_iter().collect();
-    helpers.extend(carriers.before.clone());
-    let old = indexes_of(all, &[[ROUTE_REFRESHER].as_slice(), &CARRIERS_BEFORE].concat());
-    let position = match kept_at {
-        Some(index) => Position { insert_before: index, stay_at: index.checked_sub(helpers.len()) },
-        None => Position { insert_before: end, stay_at: None },
-    };
-    put_helpers(list.path(), all, &old, &helpers, position, plan);
+    let refresher = route_refresher(target.manager);
     let comment =
-        if helpers.is_empty() { format!("{COMMENT} {NEW_FILTERS}") } else { COMMENT.to_owned() };
+        if refresher.is_none() { format!("{COMMENT} {NEW_FILTERS}") } else { COMMENT.to_owned() };
+    put_refresher(list.path(), all, refresher, kept_at, end, plan);
     let insert = |filter, plan: &mut Plan| {
         let filter = with_rules(filter, rules, request, plan)?;
         plan.change(Change::insert(list.path(), end, filter).with_comment(&comment));
@@ -83,13 +72,6 @@ pub(super) fn place(
         }
         (None, _) => insert(new_filter(target), plan)?,
     }
-
-    let old = indexes_of(all, &CARRIERS_AFTER);
-    let position = match kept_at {
-        Some(index) => Position { insert_before: index + 1, stay_at: Some(index + 1) },
-        None => Position { insert_before: end, stay_at: None },
-    };
-    put_helpers(list.path(), all, &old, carriers.after.as_slice(), position, plan);
     Ok(())
 }
 
@@ -117,16 +99,12 @@ fn kept_index(all: &[Filter<'_>], is_attached: bool) -> Option<usize> {
     (is_last || !can_move).then_some(index)
 }
 
-fn indexes_of(all: &[Filter<'_>], names: &[&str]) -> Vec<usize> {
-    (0..all.len()).filter(|index| names.contains(&all[*index].name())).collect()
-}
-
 /// A filter that only makes Envoy choose the route again. `None` unless one of the user's filters
 /// may have discarded the route.
 ///
 /// Envoy chooses a discarded route again only when a filter looks up its per-route configuration.
 /// A Wasm filter never does, so Latchkey would call the old route's cluster. A `header_mutation`
-/// does, but the carrier has set its headers by then. So an empty one goes before both.
+/// does, so an empty one goes before Latchkey.
 fn route_refresher(manager: &Manager<'_>) -> Option<Value> {
     let kind =
         "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation";
@@ -135,50 +113,28 @@ fn route_refresher(manager: &Manager<'_>) -> Option<Value> {
     is_needed.then(|| json!({ "name": ROUTE_REFRESHER, "typed_config": { "@type": kind } }))
 }
 
-/// Where a group of our helper filters belongs in `http_filters`.
-#[derive(Clone, Copy)]
-struct Position {
-    /// The index before which new filters go.
-    insert_before: usize,
-    /// If the old filters already begin at this index, they stay there.
-    stay_at: Option<usize>,
-}
-
-/// Replaces our filters at the indexes `old` by the `wanted` ones.
-fn put_helpers(
+/// Puts the `refresher`, if one is needed, directly before Latchkey. That stays at the index `kept_at`,
+/// or goes before the index `end`. Removes our other filters around Latchkey.
+fn put_refresher(
     list: &str,
     all: &[Filter<'_>],
-    old: &[usize],
-    wanted: &[Value],
-    Position { insert_before, stay_at }: Position,
+    refresher: Option<Value>,
+    kept_at: Option<usize>,
+    end: usize,
     plan: &mut Plan,
 ) {
-    let wanted_indexes = stay_at.map(|first| Vec::from_iter(first..first + wanted.len()));
-    if wanted_indexes.as_deref() == Some(old) {
-        for (index, filter) in old.iter().zip(wanted) {
-            plan.change(Change::set(all[*index].node.path(), filter.clone()));
-        }
-        return;
+    let mut missing = refresher;
+    for (index, old) in all.iter().enumerate().filter(|(_, filter)| filter.is_carrier()) {
+        let is_in_place = old.name() == ROUTE_REFRESHER && kept_at == Some(index + 1);
+        plan.change(match missing.take_if(|_| is_in_place) {
+            Some(refresher) => Change::set(old.node.path(), refresher),
+            None => Change::remove(old.node.path()),
+        });
     }
 
-    for index in old {
-        plan.change(Change::remove(all[*index].node.path()));
-    }
-    for (index, filter) in wanted.iter().enumerate() {
-        let name = filter["name"].as_str().unwrap_or_default();
-        let is_after = CARRIERS_AFTER.contains(&name);
-        let mut comment = if is_after {
-            "Latchkey removes the saved values from unguarded requests."
-        } else if name == ROUTE_REFRESHER {
-            "Latchkey makes Envoy choose the route again."
-        } else {
-            "Latchkey saves values for its internal listener."
-        }
-        .to_owned();
-        if index == 0 && !is_after {
-            comment += &format!(" {NEW_FILTERS}");
-        }
-        plan.change(Change::insert(list, insert_before, filter.clone()).with_comment(comment));
+    if let Some(refresher) = missing {
+        let comment = format!("Latchkey makes Envoy choose the route again. {NEW_FILTERS}");
+        plan.change(Change::insert(list, kept_at.unwrap_or(end), refresher).with_comment(comment));
     }
 }
 

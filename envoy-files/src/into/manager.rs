@@ -24,7 +24,7 @@ use crate::execution::{Side, change_by_connection, condition_on_connection};
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::{CARRIERS_BEFORE, Guard, Route, has_tls};
+use crate::read::{Guard, Route, has_tls};
 use crate::rules::{execute_cluster, fit_waits_to_timeouts};
 
 /// The value of a route's `timeout` that turns it off.
@@ -70,8 +70,8 @@ pub(super) fn plan(
     let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
     let modes = choose_all(target, &reaches, request, plan);
     // A running Envoy keeps its internal listener, also if no rule calls it any more.
-    let has_carrier = target.manager.filters.iter().any(|it| CARRIERS_BEFORE.contains(&it.name()));
-    let listener = if modes.contains(&Mode::Inner) || (request.is_live && has_carrier) {
+    let listener = if modes.contains(&Mode::Inner) || (request.is_live && inner::exists_for(target))
+    {
         Some(listener(target, &modes, &reaches, kept, plan)?)
     } else {
         None
@@ -113,8 +113,7 @@ pub(super) fn plan(
     header::plan(target, request, plan);
 
     let is_attached = modes.iter().all(|mode| *mode == Mode::Attached);
-    let carriers = listener.as_ref().map(|listener| listener.carriers.clone()).unwrap_or_default();
-    filter::place(target, &rules, request, is_attached, &carriers, plan)?;
+    filter::place(target, &rules, request, is_attached, plan)?;
 
     if let Some(listener) = listener {
         add_listener(target, listener, plan);
@@ -185,7 +184,7 @@ fn explain_unknown_filters(target: &Target<'_>, plan: &mut Plan) {
 
 /// Adds a generated listener to the plan, unless another manager already shares it.
 fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
-    let Listener { name, value, cluster, .. } = listener;
+    let Listener { name, value, cluster } = listener;
     if let Some(obstacle) = inner::unseen_routes(target) {
         obstacle.refuse(target, plan);
     }
@@ -351,7 +350,7 @@ fn plan_rules_only(
         Some(guard) => filter::update(guard, &rules, request, plan),
         None => {
             let is_attached = false;
-            filter::place(target, &rules, request, is_attached, &inner::Carriers::default(), plan)
+            filter::place(target, &rules, request, is_attached, plan)
         }
     }
 }
@@ -449,7 +448,7 @@ fn execute(mode: &Mode, listener: &str, written: &Value) -> Value {
     let mut execute = match mode {
         Mode::Attached => return json!({ "mode": "attached" }),
         Mode::Direct => json!({ "direct": true }),
-        Mode::Inner => json!({ "cluster": listener }),
+        Mode::Inner => json!({ "cluster": listener, "context": true }),
     };
 
     for field in ["mode", "timeout_ms", "listen_ms"] {

@@ -40,7 +40,7 @@ pub(crate) const GIVEN_ROUTE_NAME: &str = "latchkey_route_";
 
 /// The carriers for an internal listener with copied routes, and for one that shares its routes.
 pub(crate) const CARRIERS_BEFORE: [&str; 2] = [CARRIER_BEFORE, "latchkey_context_save"];
-pub(crate) const CARRIERS_AFTER: [&str; 2] = [CARRIER_AFTER, "latchkey_context_remove"];
+const CARRIERS_AFTER: [&str; 2] = [CARRIER_AFTER, "latchkey_context_remove"];
 
 /// An HTTP filter.
 #[derive(Clone)]

@@ -39,8 +39,8 @@ pub(crate) use cluster::{
 pub(crate) use conditions::{Changes, Input, removes_token};
 pub(crate) use control_plane::{ControlPlane, SIDECAR_LISTENER};
 pub(crate) use filter::{
-    CARRIER_BEFORE, CARRIERS_AFTER, CARRIERS_BEFORE, DRAW, Filter, GIVEN_ROUTE_NAME,
-    HEADER_REMOVAL, NOT_INTERNAL, REPLY_MAPPER, RESTORE, ROUTE_REFRESHER, START_V8,
+    CARRIER_BEFORE, CARRIERS_BEFORE, DRAW, Filter, GIVEN_ROUTE_NAME, HEADER_REMOVAL, NOT_INTERNAL,
+    REPLY_MAPPER, RESTORE, ROUTE_REFRESHER, START_V8,
 };
 pub(crate) use guard::Guard;
 pub(crate) use hosts::VirtualHosts;

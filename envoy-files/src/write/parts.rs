@@ -5,8 +5,6 @@
 //! calls the *internal listener*: a listener inside Envoy, without a port, that applies the routes
 //! to the request. The JSON that each function passes to [`part`] has the template's variables.
 
-use std::collections::BTreeSet;
-
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -20,11 +18,12 @@ use crate::yaml::Yaml;
 /// RDS for the route configuration with the name `routes`.
 ///
 /// Routes cannot see a client's certificate there. So the listener refuses clients that have one,
-/// unless `ignores_certificates` says that no guarded route reads it.
+/// unless `ignores_certificates` says that no guarded route reads it. `is_for_file` is false for
+/// the manifests of a control plane.
 pub(crate) fn shared_listener(
     routes: &str,
     ignores_certificates: bool,
-    refuses_dots: bool,
+    is_for_file: bool,
 ) -> Result<Value, InputError> {
     // `is_read` says that the values come from a running Envoy. The template then omits its comment
     // that asks the user to check them.
@@ -32,7 +31,7 @@ pub(crate) fn shared_listener(
     let routes = template::yaml_string(routes);
     part(
         "execute-listener",
-        &json!({ "xds_routes": routes, "site": site, "refuses_dots": refuses_dots }),
+        &json!({ "xds_routes": routes, "site": site, "is_for_file": is_for_file }),
     )
 }
 
@@ -42,12 +41,10 @@ pub(super) fn sidecar_listener(port: &str) -> Result<Value, InputError> {
     part("execute-listener", &json!({ "inbound_port": port }))
 }
 
-/// The filter before Latchkey that saves a request's metadata and address in headers for the
-/// internal listener, and the filter after Latchkey that removes these headers. The first also saves
-/// the `key_headers`.
-pub(crate) fn context_filters(key_headers: &BTreeSet<&str>) -> Result<[Value; 2], InputError> {
-    let save = part("context-save", &json!({ "key_headers": key_headers }))?;
-    Ok([save, part("context-remove", &json!({}))?])
+/// In manifests: the filter before Latchkey that saves a request's metadata and address in headers
+/// for the internal listener, and the filter after Latchkey that removes these headers.
+pub(crate) fn context_filters() -> Result<[Value; 2], InputError> {
+    Ok([part("context-save", &json!({}))?, part("context-remove", &json!({}))?])
 }
 
 /// The cluster `name`, which leads to the internal listener of the same name.

@@ -140,8 +140,7 @@ fn an_execution_has_at_least_the_time_of_its_route() {
 #[test]
 fn latchkey_moves_behind_a_filter_that_is_added_later() {
     let new = fitted(&envoy(), &with_rules(RULES));
-    let wanted =
-        ["jwt", "limit", "latchkey_context_save", "latchkey", "latchkey_context_remove", "router"];
+    let wanted = ["jwt", "limit", "latchkey", "router"];
     for index in 2..=4 {
         let mut edited = Bootstrap(new.0.clone());
         edited.filters(0).insert(index, filter("limit", "local_ratelimit.v3.LocalRateLimit"));

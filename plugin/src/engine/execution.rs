@@ -17,6 +17,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Claimed, FailKind, Ticket};
 use latchkey_core::record::Outcome;
 use latchkey_core::record::key_standing::KeyStanding;
+use latchkey_core::request::context::Context;
 use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
@@ -185,6 +186,8 @@ pub(super) struct Request {
     pub(super) cluster: String,
     /// The request itself, or the headers to remove from it if Envoy's router sends it.
     pub(super) send: Send,
+    /// What the internal listener must know of the client's listener.
+    pub(super) context: Option<Context>,
     /// The request's hashes, for new fingerprints if the server asks for a changed claim.
     pub(super) digests: Digests,
     /// The request headers that carry the client's idempotency key.
@@ -325,6 +328,7 @@ impl Execution {
             delivery,
             has_payment,
             has_shared_routes,
+            context,
             client_key,
             upstream_key,
             keeps_encoding,
@@ -334,8 +338,16 @@ impl Execution {
             recipient,
         } = guarded;
         let is_attached = matches!(send, Send::Attached { .. });
-        let request =
-            Request { cluster, send, digests, client_key, upstream_key, keeps_encoding, refusal };
+        let request = Request {
+            cluster,
+            send,
+            context,
+            digests,
+            client_key,
+            upstream_key,
+            keeps_encoding,
+            refusal,
+        };
 
         Self {
             stream: Some(stream),
@@ -505,9 +517,17 @@ impl Execution {
         }
     }
 
-    /// Adds the digests by which the server recognises a request that follows a redirect, unless
-    /// the claim has them.
-    pub(super) fn add_deliveries(&mut self, secrets: &[Secret]) {
+    /// Whether the claim has only the fingerprint that a new record would get.
+    pub(super) const fn lacks_fingerprints(&self) -> bool {
+        matches!(&self.stage, Stage::Claiming { request, .. } if request.digests.is_brief())
+    }
+
+    /// Adds what a brief claim lacks: the fingerprints of older settings, and the digests by which
+    /// the server recognises a request that follows a redirect.
+    pub(super) fn complete_claim(&mut self, rule: &Rule, secrets: &[Secret]) {
+        if let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } = &mut self.stage {
+            request.digests.complete(&mut self.claim, &request.send, rule, secrets);
+        }
         add_deliveries(
             &mut self.claim,
             &self.request.delivery,

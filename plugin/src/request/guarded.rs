@@ -8,17 +8,14 @@ use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
+use latchkey_core::request::context::{self, Context};
 use latchkey_core::request::headers::{
     NOT_ENCODED, forwarded, is_lookalike, is_withheld, keeps_encoding, kept_attached,
 };
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
-use super::{Digests, header_bytes};
-
-/// How the headers begin in which the filter `latchkey_context_save` prepares each request for an
-/// internal listener that shares the client's routes.
-pub(super) const CONTEXT: &str = "latchkey-context";
+use super::{Digests, header_bytes, value};
 
 /// A guarded request whose body has arrived.
 #[derive(Debug)]
@@ -37,6 +34,8 @@ pub struct Guarded {
     pub has_payment: bool,
     /// Whether the request goes through an internal listener that has the client's own routes.
     pub has_shared_routes: bool,
+    /// What that listener must know, unless an earlier filter has put it into the headers.
+    pub context: Option<Context>,
     /// The request headers that carry the client's idempotency key.
     pub client_key: Vec<(String, String)>,
     /// Which key the upstream gets with this request.
@@ -72,6 +71,41 @@ pub enum Send {
     },
 }
 
+/// The parts of a request that [`Send`] lacks. Both together give the request as it has arrived.
+#[derive(Debug, Default)]
+pub(super) struct Unsent {
+    /// Each header with its index among all.
+    headers: Vec<(usize, (String, String))>,
+    body: Vec<u8>,
+}
+
+impl Unsent {
+    pub(super) fn headers(&self, send: &Send) -> Vec<(String, String)> {
+        let mut all = match send {
+            Send::Detached { headers, .. } => headers.clone(),
+            Send::Attached { .. } => Vec::new(),
+        };
+        for (index, header) in &self.headers {
+            all.insert((*index).min(all.len()), header.clone());
+        }
+        all
+    }
+
+    pub(super) fn body<'a>(&'a self, send: &'a Send) -> &'a [u8] {
+        match send {
+            Send::Detached { body, .. } => body,
+            Send::Attached { .. } => &self.body,
+        }
+    }
+
+    /// The memory of these parts, in bytes.
+    pub(super) fn size(&self) -> usize {
+        let headers =
+            self.headers.iter().map(|(_, header)| header_bytes(std::slice::from_ref(header)));
+        headers.fold(self.body.len(), usize::saturating_add)
+    }
+}
+
 impl Guarded {
     /// The memory of the request's body and headers, in bytes.
     #[must_use]
@@ -82,7 +116,8 @@ impl Guarded {
         };
         // `digests` holds a copy of a small request. Take the larger size, so that the request is
         // not counted twice.
-        sent.max(self.digests.size()) as u64
+        let metadata = self.context.as_ref().map_or(0, |context| context.metadata.len());
+        sent.max(self.digests.size()).saturating_add(metadata) as u64
     }
 }
 
@@ -109,13 +144,35 @@ pub(crate) fn add_deliveries(
     }
 }
 
+/// The two headers that give an internal listener the `context` of a request.
+pub(crate) fn context_headers(
+    context: &Context,
+    send: &Send,
+    digests: &Digests,
+    rule: &Rule,
+) -> [(String, String); 2] {
+    let sent = match send {
+        Send::Detached { headers, .. } => headers.as_slice(),
+        Send::Attached { .. } => &[],
+    };
+    let all = sent.iter().chain(digests.unsent.headers.iter().map(|(_, header)| header));
+    let all = all.map(|(name, text)| (name.as_str(), value::bytes(text)));
+    let key_headers: Vec<_> =
+        rule.keys().flat_map(|key| &key.headers).map(String::as_str).collect();
+
+    [
+        (context::HEADER.to_owned(), context.write(all, &key_headers)),
+        (context::ADDRESS_HEADER.to_owned(), context.ip_address().to_owned()),
+    ]
+}
+
 /// Prepares a request for the upstream, without the headers that must not reach it.
 pub(super) fn prepare_send(
     rule: &Rule,
     is_attached: bool,
     mut headers: Vec<(String, String)>,
     body: Vec<u8>,
-) -> Send {
+) -> (Send, Unsent) {
     // `forwarded` and `kept_attached` say which headers may reach the upstream in each mode. A
     // lookalike is a name that an upstream could mistake for one that only the gateway sets, as
     // with `_` in place of `-`.
@@ -128,16 +185,26 @@ pub(super) fn prepare_send(
     };
 
     if is_attached {
-        headers.retain(|header| !passes(header, kept_attached));
-        Send::Attached { remove: headers.into_iter().map(|(name, _)| name).collect() }
-    } else {
-        headers.retain(|header| is_pseudo(&header.0) || passes(header, forwarded));
-        if matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. }) {
-            // These are for the internal listener of another rule.
-            headers.retain(|(name, _)| !name.starts_with(CONTEXT));
-        }
-        Send::Detached { headers, body }
+        let removed = headers.iter().filter(|header| !passes(header, kept_attached));
+        let remove = removed.map(|(name, _)| name.clone()).collect();
+        let headers = headers.into_iter().enumerate().collect();
+        return (Send::Attached { remove }, Unsent { headers, body });
     }
+
+    let is_direct = matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. });
+    let mut unsent = Unsent::default();
+    let mut index = 0_usize;
+    headers.retain_mut(|header| {
+        // In a direct call, the context is for the internal listener of another rule.
+        let is_sent = (is_pseudo(&header.0) || passes(header, forwarded))
+            && !(is_direct && header.0.starts_with(context::FROM_SCRIPT));
+        if !is_sent {
+            unsent.headers.push((index, std::mem::take(header)));
+        }
+        index = index.saturating_add(1);
+        is_sent
+    });
+    (Send::Detached { headers, body }, unsent)
 }
 
 /// Whether the upstream gets an idempotency key that the gateway derives, instead of the client's

@@ -16,22 +16,22 @@ use super::names::{StorageName, add_names};
 
 /// Where to look for a request's record.
 #[derive(Default)]
-pub(super) struct Lookup<'r> {
+pub(super) struct Lookup {
     /// The current name first. Empty if the request has no key and needs none.
-    pub(super) names: Vec<StorageName<'r>>,
+    pub(super) names: Vec<StorageName>,
     /// Set if the request is invalid: its error, unless one of the `names` has a record.
     pub(super) refusal: Option<Problem>,
 }
 
 impl Plan {
     /// `Err` if the request is invalid, and cannot have been stored.
-    pub(super) fn lookup<'r>(
+    pub(super) fn lookup(
         &self,
         config: &Config,
-        rule: &'r Rule,
+        rule: &Rule,
         body: &[u8],
         secrets: &[Secret],
-    ) -> Result<Lookup<'r>, Problem> {
+    ) -> Result<Lookup, Problem> {
         let request = Request::new(rule, &self.headers, body);
         let names = self.storage_names(config, rule, &request, secrets);
 

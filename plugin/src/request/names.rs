@@ -13,7 +13,7 @@
 //! user's own name for an operation, such as an order number, which operators search for.
 
 use latchkey_core::config::{
-    ClientRule, Config, Decoding, KeyRule, KeyScope, OncePer, Owner, Previous, Rule, Target,
+    ClientRule, Config, Decoding, KeyRule, KeyScope, OncePer, Previous, Rule, Target,
 };
 use latchkey_core::fingerprint::{Recipe, Secret, query_without};
 use latchkey_core::http::problem::Problem;
@@ -26,18 +26,18 @@ use latchkey_core::request::find_key::{self, Found, Order, OrderError, Spelling}
 use latchkey_core::wire::PREVIOUS_MAX;
 
 use super::description::HOST_BYTES_MAX;
-use super::digests::Configured;
+use super::digests::Version;
 use super::errors::{key_invalid, key_missing, order_missing};
-use super::{Plan, description, masks};
+use super::{Plan, description, masks, parts};
 
 /// A claim has room for the current name and `PREVIOUS_MAX` others.
 const NAMES_MAX: usize = PREVIOUS_MAX + 1;
 
 /// A name under which a request's record may be stored.
-pub(super) struct StorageName<'r> {
+pub(super) struct StorageName {
     pub(super) subject: Subject,
-    /// The fingerprint settings that a record under this name may have.
-    pub(super) recipes: Vec<Configured<'r>>,
+    /// The versions of the rule that give this name. The record has the fingerprint of one of them.
+    pub(super) versions: Vec<Version>,
 }
 
 /// Finds a request's storage names for one spelling of its key and order.
@@ -63,6 +63,8 @@ struct Naming<'a, 'r> {
     query_exclude: &'r [String],
     orders: OrderDigests,
     recipes: &'r [Recipe],
+    /// The index in the rule's `previous`. `None` for the current rule.
+    previous: Option<usize>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -87,13 +89,13 @@ struct FoundOrder<'r> {
 impl Plan {
     /// The distinct names under which the record of `request` may be stored, the current one first.
     /// Empty if the request has no key and needs none.
-    pub(super) fn storage_names<'r>(
+    pub(super) fn storage_names(
         &self,
         config: &Config,
-        rule: &'r Rule,
+        rule: &Rule,
         request: &find_key::Request<'_, String>,
         secrets: &[Secret],
-    ) -> Result<Vec<StorageName<'r>>, Problem> {
+    ) -> Result<Vec<StorageName>, Problem> {
         let spelling = Spelling::Preferred;
         let finder = NameFinder { plan: self, config, rule, request, spelling, secrets };
         let mut names = finder.names()?;
@@ -122,7 +124,7 @@ impl Plan {
             return None;
         }
 
-        let methods = self.methods().into_iter().map(str::as_bytes).collect();
+        let methods = parts::methods(&self.headers).into_iter().map(str::as_bytes).collect();
         let path = self.header(":path");
         let target = Target::new(methods, self.header(":authority"), path);
         let endpoint = target.endpoint();
@@ -142,7 +144,7 @@ impl<'r> NameFinder<'_, 'r> {
     /// The request's names under the current rule, then under its previous versions, and then in
     /// older forms. Empty if the request has no key and needs none. `Err` if its key, client or
     /// order is missing or invalid.
-    fn names(&self) -> Result<Vec<StorageName<'r>>, Problem> {
+    fn names(&self) -> Result<Vec<StorageName>, Problem> {
         let Self { plan, rule, request, spelling, .. } = *self;
 
         let current_key = request.key_spelled(&rule.key, spelling);
@@ -188,11 +190,12 @@ impl<'r> NameFinder<'_, 'r> {
             query_exclude: current_query_exclude(&rule.fingerprints),
             orders,
             recipes: &rule.fingerprints,
+            previous: None,
         });
 
         // A previous version that finds no key or order of its own uses the current one.
         let previous_rules = rule.previous.iter().zip(previous_keys).zip(&plan.previous_clients);
-        for ((previous, previous_key), previous_client) in previous_rules {
+        for (index, ((previous, previous_key), previous_client)) in previous_rules.enumerate() {
             let previous_order = match &previous.once_per {
                 Some(once_per) if order.is_some() => {
                     self.read_order(&self.read_by(previous), once_per).ok()
@@ -208,6 +211,7 @@ impl<'r> NameFinder<'_, 'r> {
                 query_exclude: current_query_exclude(&previous.fingerprints),
                 orders: previous_order.as_ref().map_or(orders, FoundOrder::digests),
                 recipes: &previous.fingerprints,
+                previous: Some(index),
             });
         }
 
@@ -257,7 +261,7 @@ impl<'r> NameFinder<'_, 'r> {
         &self,
         namings: impl Iterator<Item = Naming<'a, 'r>>,
         order: Option<&FoundOrder<'_>>,
-    ) -> Vec<StorageName<'r>> {
+    ) -> Vec<StorageName> {
         let label = self.label(order, self.secrets.first());
         let other_labels: Vec<_> = if self.rule.is_label_credential {
             self.secrets.iter().skip(1).map(|secret| self.label(order, Some(secret))).collect()
@@ -265,18 +269,17 @@ impl<'r> NameFinder<'_, 'r> {
             Vec::new()
         };
 
-        let mut names = Vec::<StorageName<'r>>::new();
+        let mut names = Vec::<StorageName>::new();
         for naming in namings {
             let Some(client) = naming.client else { continue };
             let mut subject = self.subject(&naming, client, &label);
             masks::add_other_secrets(&mut subject, naming.client_rule, &other_labels, self.secrets);
 
             let is_shared = naming.client_rule.is_shared(client);
-            let owner = Owner { client: naming.client_rule, key: naming.key_rule, is_shared };
-            let recipes = naming.recipes.iter().map(|recipe| (recipe, owner));
+            let version = Version { previous: naming.previous, is_shared };
             match names.iter_mut().find(|known| known.subject == subject) {
-                Some(known) => known.recipes.extend(recipes),
-                None => names.push(StorageName { subject, recipes: recipes.collect() }),
+                Some(known) => known.versions.push(version),
+                None => names.push(StorageName { subject, versions: vec![version] }),
             }
         }
         names
@@ -365,7 +368,7 @@ impl FoundOrder<'_> {
 }
 
 /// Adds the `others` that another reading of the same request has given, as far as a claim has room.
-pub(super) fn add_names<'r>(names: &mut Vec<StorageName<'r>>, others: Vec<StorageName<'r>>) {
+pub(super) fn add_names(names: &mut Vec<StorageName>, others: Vec<StorageName>) {
     for mut other in others {
         let Some(current) = names.first_mut() else { return };
         // The label may have both readings too, so let each name carry the other's label.

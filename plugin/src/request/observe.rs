@@ -24,6 +24,7 @@ use super::admission::{self, make_plan, shown_client};
 use super::errors::key_missing;
 use super::guarded::add_deliveries;
 use super::lookup::Lookup;
+use super::parts::with_parts;
 use super::{Attributes, Decision, Guarded, Headers, Plan, description, masks};
 
 /// Decides on a request in observe mode. `has_key` says whether its headers have a key, or why that
@@ -215,7 +216,7 @@ impl Plan {
     /// The observation's name for a request without a key. Hashes the raw bytes, so that requests
     /// which differ in any byte count as different.
     fn name_by_raw_content(&self, client: &Identity, secret: &Secret, body: &[u8]) -> Vec<u8> {
-        let content = self.with_parts(body, |parts| Recipe::default().digest(parts));
+        let content = with_parts(&self.headers, body, |parts| Recipe::default().digest(parts));
         name_by_content(client, &secret.fingerprint(&content)).to_vec()
     }
 

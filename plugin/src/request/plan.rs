@@ -7,22 +7,22 @@
 //! order. A rule can list its *previous* versions, whose names the claim carries too, so that a
 //! retry still finds its record after the rule has changed.
 
-use std::borrow::Cow;
-
-use latchkey_core::config::{Config, Execute, ExecuteTo, Rule, overrides_method};
-use latchkey_core::fingerprint::{Parts, Secret};
+use latchkey_core::config::{Config, Execute, ExecuteTo, Rule, RuleMode};
+use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::classify::challenge::is_payment;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
 use latchkey_core::record::ExecutionId;
+use latchkey_core::request::context;
 use latchkey_core::request::headers::{keeps_encoding, ours};
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
 use super::errors::rule_unknown;
-use super::guarded::{CONTEXT, prepare_send};
+use super::guarded::prepare_send;
 use super::lookup::Lookup;
+use super::parts::{self, with_parts};
 use super::{Digests, Guarded, Pause, masks};
 
 /// A request whose idempotency key will be claimed once its body has arrived.
@@ -96,42 +96,28 @@ impl Plan {
     pub(super) fn into_guarded(
         self,
         rule: &Rule,
-        Lookup { names, refusal }: Lookup<'_>,
+        Lookup { names, refusal }: Lookup,
         secrets: &[Secret],
         execution: ExecutionId,
         gateway: &str,
         body: Vec<u8>,
     ) -> Option<Guarded> {
-        // Each name has its *recipes*, which say what parts of the request its fingerprints cover.
-        let (subjects, recipes): (Vec<_>, Vec<_>) =
-            names.into_iter().map(|name| (name.subject, name.recipes)).unzip();
+        let (subjects, versions): (Vec<_>, Vec<_>) =
+            names.into_iter().map(|name| (name.subject, name.versions)).unzip();
         let mut subjects = subjects.into_iter();
         let subject = subjects.next()?;
-        let previous_subjects = subjects;
-
         let identity = Identity::of(&subject);
-        // The rule's settings that the record keeps, such as its lease and retention.
-        let terms = rule.terms_for(&subject.client);
 
-        let (digests, recipient, delivery) = self.with_parts(&body, |parts| {
-            let recipient = Recipient::of(rule, &terms, parts, secrets);
-            // `one_at_a_time` locks a customer's login session in place of a key.
-            let digests = match rule.one_at_a_time() {
-                Some(session_part) => Digests::of_session(parts, session_part, rule),
-                None => Digests::new(parts, &recipes, rule),
-            };
-            (digests, recipient, Delivery::of(parts, self.scheme()))
-        });
-
-        let claim = Claim {
+        let mut claim = Claim {
             execution,
             // To save hashing, omit the digests that recognise a followed redirect. The server asks
             // for them if it needs them.
             deliveries: Vec::new(),
             omits_deliveries: true,
-            candidates: digests.candidates(&subject, identity, secrets),
-            previous: previous_subjects.collect(),
-            terms,
+            candidates: Vec::new(),
+            previous: subjects.collect(),
+            // The rule's settings that the record keeps, such as its lease and retention.
+            terms: rule.terms_for(&subject.client),
             subject,
             gateway: gateway.to_owned(),
             budget: rule.retry.budget,
@@ -144,13 +130,28 @@ impl Plan {
             only_looks: refusal.is_some(),
         };
 
+        // In observe mode, the server cannot ask for more fingerprints.
+        let is_brief = rule.mode == RuleMode::Enforce && claim.may_omit_fingerprints();
+        let (mut digests, recipient, delivery) = with_parts(&self.headers, &body, |parts| {
+            let recipient = Recipient::of(rule, &claim.terms, parts, secrets);
+            // `one_at_a_time` locks a customer's login session in place of a key.
+            let digests = match rule.one_at_a_time() {
+                Some(session_part) => Digests::of_session(parts, session_part, rule),
+                None if is_brief => Digests::brief(parts, versions, rule),
+                None => Digests::full(parts, &versions, rule),
+            };
+            (digests, recipient, Delivery::of(parts, self.scheme()))
+        });
+        claim.candidates = digests.candidates(&claim.subject, identity, secrets);
+
         let has_payment = self.has_payment();
         let has_shared_routes = self.has_shared_routes(rule);
         let cross_origin = self.headers.iter().any(|(name, _)| name == "origin");
         let client_key = self.key_headers(rule);
         let upstream_key = rule.key.upstream_for(&body);
         let keeps_encoding = keeps_encoding(&self.headers, rule);
-        let send = prepare_send(rule, self.is_attached, self.headers, body);
+        let (send, unsent) = prepare_send(rule, self.is_attached, self.headers, body);
+        digests.unsent = unsent;
         Some(Guarded {
             rule: self.rule,
             identity,
@@ -159,6 +160,7 @@ impl Plan {
             delivery,
             has_payment,
             has_shared_routes,
+            context: None,
             client_key,
             upstream_key,
             keeps_encoding,
@@ -177,7 +179,7 @@ impl Plan {
     /// The request's method, address and `body`, to recognise a request that follows a redirect.
     #[must_use]
     pub fn delivery(&self, body: &[u8]) -> Delivery {
-        self.with_parts(body, |parts| Delivery::of(parts, self.scheme()))
+        with_parts(&self.headers, body, |parts| Delivery::of(parts, self.scheme()))
     }
 
     fn scheme(&self) -> &[u8] {
@@ -196,47 +198,12 @@ impl Plan {
     /// Whether the request goes through an internal listener that has the client's own routes.
     pub(crate) fn has_shared_routes(&self, rule: &Rule) -> bool {
         matches!(rule.execute, Execute::Detached { to: ExecuteTo::Cluster(_), .. })
-            && !self.header(CONTEXT).is_empty()
+            && (rule.sends_context || !self.header(context::FROM_SCRIPT).is_empty())
     }
 
     /// The first value of the header `wanted`. Empty if the header is missing.
     pub(super) fn header(&self, wanted: &str) -> &[u8] {
-        let found = self.headers.iter().find(|(name, _)| name == wanted);
-        found.map_or(&b""[..], |(_, value)| value.as_bytes())
-    }
-
-    /// The values of `:method` and of the headers that override it.
-    pub(super) fn methods(&self) -> Vec<&str> {
-        self.headers
-            .iter()
-            .filter(|(name, _)| name == ":method" || overrides_method(name.as_bytes()))
-            .map(|(_, value)| value.as_str())
-            .collect()
-    }
-
-    /// Calls `read` with the parts of the request from which fingerprints are computed.
-    pub(super) fn with_parts<T>(&self, body: &[u8], read: impl FnOnce(&Parts<'_>) -> T) -> T {
-        // A method override makes this a different operation. A space is a safe separator, because
-        // no method has one.
-        let method = if self.headers.iter().any(|(name, _)| overrides_method(name.as_bytes())) {
-            Cow::Owned(self.methods().join(" ").into_bytes())
-        } else {
-            Cow::Borrowed(self.header(":method"))
-        };
-
-        let target = self.header(":path");
-        let mut path_and_query = target.splitn(2, |byte| *byte == b'?');
-        let parts = Parts {
-            method: &method,
-            authority: self.header(":authority"),
-            path: path_and_query.next().unwrap_or_default(),
-            query: path_and_query.next().unwrap_or_default(),
-            content_type: self.header("content-type"),
-            content_encoding: self.header("content-encoding"),
-            headers: &self.headers,
-            body,
-        };
-        read(&parts)
+        parts::header(&self.headers, wanted)
     }
 }
 

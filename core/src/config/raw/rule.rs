@@ -565,6 +565,11 @@ pub(in crate::config) struct Execute {
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) cluster: Option<String>,
+    /// Gives that listener what your routes may read: the client's address, the request's metadata, and
+    /// the headers that Latchkey replaces. `envoy-config --into` sets this for the listener that it writes.
+    /// Do not set it for your own listener, which would pass these values on to your service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(in crate::config) context: bool,
     /// Sends the request straight to the route's cluster. This skips later filters and everything that the
     /// route changes, such as `prefix_rewrite`. It is the default unless you set `cluster` or `attached`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -57,13 +57,29 @@ fn a_claim_may_omit_the_digests_for_matching_redirects_until_its_key_gets_a_redi
     };
     let asked = Reply::ClaimAgain(Detour::Deliveries);
     let mut store = Store::new();
-    // A 400 frees the key for another request, although the claim omits its redirect digests.
-    reject(&mut store, omitting(1, 3), 400);
+    // A 400 frees the key, and its retry needs no redirect digests.
+    reject(&mut store, omitting(1, 1), 400);
     let first = run(&mut store, omitting(2, 1));
     redirect(&mut store, &first, 2);
     assert_eq!(store.claim(omitting(3, 2)), asked);
     run(&mut store, of(3, 2));
     assert_eq!(store.claim(omitting(4, 1)), asked, "the redirect is an earlier hop now");
+}
+
+#[test]
+fn a_brief_claim_is_decided_only_by_the_very_fingerprint_that_is_stored() {
+    let brief = |claim| Claim { deliveries: Vec::new(), omits_deliveries: true, ..claim };
+    let asked = Reply::ClaimAgain(Detour::Deliveries);
+    let mut store = Store::new();
+    reject(&mut store, brief(of(1, 1)), 400);
+
+    assert_eq!(store.claim(brief(of(2, 2))), asked, "an older fingerprint may show a retry");
+    let mut of_other_settings = brief(of(2, 1));
+    of_other_settings.candidates[0].recipe += 1;
+    assert_eq!(store.claim(of_other_settings), asked);
+
+    run(&mut store, brief(of(2, 1)));
+    assert_eq!(store.claim(of(3, 2)), MISMATCH);
 }
 
 #[test]

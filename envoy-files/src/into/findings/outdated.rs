@@ -1,14 +1,15 @@
 //! Finds where a generated internal listener no longer has the routes of the client's listener.
 //! That can happen in JSON, where the table stands twice, and after an edit of the generated parts.
 
+use latchkey_core::config::{Execute, ExecuteTo, Rule};
 use serde_json::Value;
 
 use crate::into::inner;
 use crate::into::plan::Target;
 use crate::node::Node;
-use crate::read::{CARRIERS_AFTER, CARRIERS_BEFORE, Inner};
+use crate::read::Inner;
 
-/// The path at which the internal listener `name` or its carriers differ from what the client's
+/// The path at which the internal listener `name`, or a rule that calls it, differs from what the client's
 /// listener needs. `None` if they do not, or if no such generated listener shares its routes.
 pub(super) fn outdated(target: &Target<'_>, name: &str) -> Option<String> {
     let Inner::Managers(managers) = target.gateway.inner(name) else { return None };
@@ -21,13 +22,15 @@ pub(super) fn outdated(target: &Target<'_>, name: &str) -> Option<String> {
         return Some(inner.node.path().to_owned());
     };
 
-    // A filter between the first carrier and Latchkey would write metadata that no route gets.
-    let guard = target.guard?;
-    let is_saved = guard.before().last().is_some_and(|last| CARRIERS_BEFORE.contains(&last.name()));
-    let is_removed = guard.after().iter().any(|filter| CARRIERS_AFTER.contains(&filter.name()));
-    let lacks_carrier = !is_saved || !is_removed;
+    let calls_without_context = |rule: &Rule| match &rule.execute {
+        Execute::Detached { to: ExecuteTo::Cluster(cluster), .. } => {
+            cluster == name && !rule.sends_context
+        }
+        Execute::Detached { .. } | Execute::Attached => false,
+    };
+    let lacks_context = target.config.rules.iter().any(calls_without_context);
     difference(&repeated, own.value())
-        .or_else(|| lacks_carrier.then(|| outer.node.path_of("http_filters")))
+        .or_else(|| lacks_context.then(|| outer.node.path_of("http_filters")))
 }
 
 /// The path of the first difference.

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::read::{CARRIERS_BEFORE, Gateway, Guard, is_generated};
+use crate::read::{CARRIER_BEFORE, Gateway, Guard, is_generated};
 use crate::rules::calls_service;
 use crate::source::Source;
 use crate::yaml::FILES;
@@ -31,10 +31,9 @@ fn fixed_parts<'a>(gateway: &'a Gateway<'a>) -> Vec<Option<&'a Value>> {
     let mut parts = Vec::new();
     for guard in gateway.guards() {
         parts.push(Some(guard.plugin.value()));
-        // A draining listener keeps its carrier, whose headers the new internal listener must read.
-        let mut filters = guard.before().iter();
-        let carrier = filters.find(|filter| CARRIERS_BEFORE.contains(&filter.name()));
-        parts.push(carrier.map(|filter| filter.node.value()));
+        // A draining listener keeps its carriers, whose headers the new internal listener must read.
+        let carriers = guard.before().iter().filter(|filter| filter.name() == CARRIER_BEFORE);
+        parts.extend(carriers.map(|filter| Some(filter.node.value())));
 
         let server = guard.config().and_then(|config| gateway.cluster(&config.state.cluster));
         for field in ["load_assignment", "transport_socket"] {

@@ -2,16 +2,13 @@
 //! filter's calls skip the router of the client's listener, so they go through this one.
 //!
 //! Both listeners have one table of routes: by a YAML alias, or by the same request to RDS. JSON has
-//! no aliases, and gets the table twice. Two filters around Latchkey, the *carriers*, pass on what
-//! only the client's listener knows, such as the client's address and the request's metadata.
+//! no aliases, and gets the table twice. The filter passes on what only the client's listener knows,
+//! such as the client's address and the request's metadata.
 
 mod logs;
 mod names;
 pub(super) mod weights;
 
-use std::collections::BTreeSet;
-
-use latchkey_core::request::headers::ours;
 use serde_json::{Value, json};
 
 pub(super) use self::names::{name, short_digest};
@@ -21,7 +18,7 @@ use super::reach::Reach;
 use crate::input::InputError;
 use crate::node::Node;
 pub(super) use crate::read::is_generated;
-use crate::read::{Route, http_options};
+use crate::read::{Manager, Route, http_options};
 use crate::write::parts;
 
 /// Settings of the user's connection manager that its router follows.
@@ -49,14 +46,6 @@ pub(super) struct Listener {
     pub(super) name: String,
     pub(super) value: Value,
     pub(super) cluster: Value,
-    pub(super) carriers: Carriers,
-}
-
-/// The filters on both sides of Latchkey.
-#[derive(Clone, Default)]
-pub(super) struct Carriers {
-    pub(super) before: Option<Value>,
-    pub(super) after: Option<Value>,
 }
 
 impl Listener {
@@ -68,8 +57,8 @@ impl Listener {
     ) -> Result<Self, InputError> {
         // The check of the result refuses a guarded route that reads a client's certificate.
         let ignores_certificates = target.manager.asks_for_certificates();
-        let refuses_dots = true;
-        let mut value = parts::shared_listener(name, ignores_certificates, refuses_dots)?;
+        let is_for_file = true;
+        let mut value = parts::shared_listener(name, ignores_certificates, is_for_file)?;
         value["name"] = name.into();
         value["metadata"] = generated();
         let manager = &mut value["filter_chains"][0]["filters"][0]["typed_config"];
@@ -95,10 +84,18 @@ impl Listener {
             reconnect_for_each_call(&mut cluster);
         }
 
-        let [save, remove] = parts::context_filters(&other_key_headers(target))?;
-        let carriers = Carriers { before: Some(save), after: Some(remove) };
-        Ok(Self { name: name.to_owned(), value, cluster, carriers })
+        Ok(Self { name: name.to_owned(), value, cluster })
     }
+}
+
+/// Whether Envoy has a generated listener with the target's routes.
+pub(super) fn exists_for(target: &Target<'_>) -> bool {
+    let routes = |manager: &Manager<'_>| {
+        ["rds", "route_config"].map(|field| manager.node.get(field).map(|it| it.value().clone()))
+    };
+    let own = routes(target.manager);
+    let mut managers = target.gateway.managers.iter();
+    managers.any(|it| is_generated(&it.listener) && it.restores_context() && routes(it) == own)
 }
 
 /// An obstacle if routes that we cannot see may read a client's certificate.
@@ -123,14 +120,6 @@ fn follow_routes(target: &Target<'_>, manager: &mut Value) {
             manager[field] = routes.value().clone();
         }
     }
-}
-
-/// The headers other than `Idempotency-Key` in which clients send their keys. The filter's call
-/// lacks the client's value, which a route may test.
-fn other_key_headers<'t>(target: &'t Target<'_>) -> BTreeSet<&'t str> {
-    let keys = target.config.rules.iter().flat_map(|rule| rule.keys());
-    let headers = keys.flat_map(|key| &key.headers).map(String::as_str);
-    headers.filter(|name| *name != ours::KEY).collect()
 }
 
 /// The metadata by which [`is_generated`] recognises a listener or a cluster.

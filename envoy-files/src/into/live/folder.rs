@@ -18,9 +18,7 @@ use crate::edit::{self, Change};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
 use crate::into::inner::short_digest;
-use crate::read::{
-    CARRIERS_BEFORE, EXECUTE_CLUSTER, Filter, Gateway, Guard, RESTORE, is_generated,
-};
+use crate::read::{EXECUTE_CLUSTER, Filter, Gateway, Guard, RESTORE, is_generated};
 use crate::removal;
 use crate::source::{Source, filters_by_file};
 
@@ -70,10 +68,7 @@ pub fn split(
     }
     for manager in &gateway.managers {
         let helpers = manager.filters.iter().filter(|filter| {
-            let name = filter.name();
-            let is_inner =
-                is_generated(&manager.listener) && [EXECUTE_CLUSTER, RESTORE].contains(&name);
-            is_inner || CARRIERS_BEFORE.contains(&name)
+            is_generated(&manager.listener) && [EXECUTE_CLUSTER, RESTORE].contains(&filter.name())
         });
         for helper in helpers {
             files.add_helper(helper);

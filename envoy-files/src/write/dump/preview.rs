@@ -126,7 +126,7 @@ fn add_filters(
 ) -> Result<(), InputError> {
     let mut ours = vec![filter(rules, scope.enabled.is_some())];
     if carries_context {
-        let [save, remove] = parts::context_filters(&Default::default())?;
+        let [save, remove] = parts::context_filters()?;
         ours.insert(0, save);
         ours.push(remove);
     }
@@ -188,8 +188,8 @@ fn add_listener(
             parts::sidecar_listener(&port.name)?
         }
         Some(_) | None => {
-            let refuses_dots = false;
-            parts::shared_listener(&site.xds_routes, site.routes_ignore_certificates, refuses_dots)?
+            let is_for_file = false;
+            parts::shared_listener(&site.xds_routes, site.routes_ignore_certificates, is_for_file)?
         }
     };
     listener["name"] = EXECUTE_CLUSTER.into();

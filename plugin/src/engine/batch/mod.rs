@@ -142,12 +142,12 @@ impl Engine {
             return None;
         }
 
-        // To save hashing, a new request's claim omits the digests for recognising a redirected
-        // request. A waiting duplicate sends them, because the request that it waits for may end
-        // with a redirect.
+        // To save hashing, a new request's claim is brief. A waiting duplicate sends a full one,
+        // because the request that it waits for may end with a redirect.
+        let rule = self.config.rules.get(execution.rule)?;
         let is_new_request = matches!(execution.stage, Stage::Claiming { .. });
         if need == Need::Claim && !is_new_request {
-            execution.add_deliveries(&self.secrets);
+            execution.complete_claim(rule, &self.secrets);
         }
 
         let Some(event) = execution.event(need, &self.secrets, now_us) else {
@@ -160,11 +160,9 @@ impl Engine {
         let event = Event::Filter { void_after, event };
         let mut message = encode_operation(Operation { identity: execution.identity, event })?;
 
-        let rule_allows_waiting =
-            self.config.rules.get(execution.rule).is_some_and(|rule| rule.on_conflict.wait_ms > 0);
         // Tell the server whether the request would wait if its key has no result yet, and whether
         // it is already waiting.
-        message.may_wait = rule_allows_waiting && is_new_request;
+        message.may_wait = rule.on_conflict.wait_ms > 0 && is_new_request;
         message.waits = matches!(execution.stage, Stage::Waiting { .. });
 
         if execution.waits_for_first_call()

@@ -23,6 +23,7 @@ impl Execution {
         secrets: &[Secret],
         out: &mut Vec<Command>,
     ) {
+        self.complete_claim(rule, secrets);
         let Stage::Claiming { request, .. } = &mut self.stage else { return };
 
         // The changed claim may identify the client by another name. The execution's memory stays

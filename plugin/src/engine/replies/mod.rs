@@ -105,6 +105,12 @@ impl Engine {
             Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
                 self.on_claim_granted(id, claimed, sent_us, now_us, out);
             }
+            // The last release's server does not ask for the fingerprints that a brief claim lacks.
+            Reply::NotClaimed(Verdict::Mismatch(_) | Verdict::RuleChanged)
+                if execution.lacks_fingerprints() =>
+            {
+                execution.complete_claim(rule, &self.secrets);
+            }
             Reply::NotClaimed(verdict) => self.on_claim_refused(id, verdict, now_us, out),
             Reply::Fenced(verdict) => self.end_claim_with_verdict(id, verdict, now_us, out),
             // A retry budget must be charged first. With this flag, the same claim is sent again
@@ -112,9 +118,8 @@ impl Engine {
             Reply::NeedsRetryToken(_) if !execution.needs_retry_token => {
                 execution.needs_retry_token = true;
             }
-            // The request may follow a stored redirect. To tell, the server needs digests of the
-            // request's method, address and body, which are called deliveries.
-            Reply::ClaimAgain(Detour::Deliveries) => execution.add_deliveries(&self.secrets),
+            // The record has another fingerprint or a redirect, so a brief claim is not enough.
+            Reply::ClaimAgain(Detour::Deliveries) => execution.complete_claim(rule, &self.secrets),
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
             // Too many of the rule's webhook events wait for an operator's decision. This request
             // ends like a waiter, whether or not it has waited.

@@ -24,7 +24,7 @@ pub(super) use self::repeats::KeptCalls;
 use super::execution::{Execution, Listening, Request, Stage};
 use super::{Call, Command, Engine, Forward};
 use crate::metric::Metric;
-use crate::request::{Send, derives_key, value};
+use crate::request::{Send, context_headers, derives_key, value};
 
 impl Engine {
     /// Sends the request of execution `id`, by a command in `out`. If its lease has already ended,
@@ -118,6 +118,9 @@ impl Execution {
         let ticket = self.ticket()?;
 
         let mut our_headers = Vec::with_capacity(8);
+        if let Some(context) = &request.context {
+            our_headers.extend(context_headers(context, &request.send, &request.digests, rule));
+        }
         // Send no idempotency key under `one_at_a_time`, where the key stands for a login session.
         // A service that deduplicates by key would treat the session's next purchase as a
         // duplicate.

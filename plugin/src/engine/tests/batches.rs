@@ -49,7 +49,7 @@ fn counts_of_requests_without_a_key_or_a_claim_are_resent_to_the_server_until_a_
     let second = it.call();
     assert_eq!(counted(&second), (0, 0), "already reported");
     it.end(&first, connection_refused());
-    it.reply(&second, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&second, vec![retry_later()]);
     it.engine.report_unguarded(Unguarded::default().with(Metric::Unkeyed));
     it.pass(TIMEOUT);
     let third = it.call();
@@ -58,7 +58,7 @@ fn counts_of_requests_without_a_key_or_a_claim_are_resent_to_the_server_until_a_
         (3, 1),
         "the second call got no response, and there is more to tell"
     );
-    it.reply(&third, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&third, vec![retry_later()]);
     it.submit("k3");
     assert_eq!(counted(&it.call()), (0, 0));
 }
@@ -72,10 +72,7 @@ fn operations_queue_for_the_next_batch_while_a_recent_call_is_in_flight() {
     it.submit("k4");
     it.pass(SECOND_CALL - MS);
     assert!(it.is_quiet());
-    it.reply(
-        &first,
-        vec![refused(Verdict::Mismatch(Vec::new())), refused(Verdict::Mismatch(Vec::new()))],
-    );
+    it.reply(&first, vec![retry_later(), retry_later()]);
     assert_eq!(it.call().keys(), ["k3", "k4"]);
 }
 
@@ -102,7 +99,7 @@ fn after_a_busy_call() -> Fixture {
     for at in 12..16 {
         it.submit(&format!("k{at}"));
     }
-    it.reply(&call, (0..12).map(|_| refused(Verdict::Mismatch(Vec::new()))).collect());
+    it.reply(&call, (0..12).map(|_| retry_later()).collect());
     assert!(it.is_quiet(), "those who were answered will ask again");
     it
 }
@@ -153,12 +150,12 @@ fn operations_queue_for_the_next_batch_while_two_calls_are_in_flight() {
     assert_eq!((first.keys(), second.keys()), (vec!["k1".to_owned()], vec!["k2".to_owned()]));
     it.pass(100 * MS);
     assert!(it.is_quiet());
-    it.reply(&second, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&second, vec![retry_later()]);
     assert_eq!(it.call().keys(), ["k3", "k4", "k5"]);
     it.submit("k6");
     it.pass(SECOND_CALL);
     assert!(it.is_quiet(), "again two are under way");
-    it.reply(&first, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&first, vec![retry_later()]);
     assert_eq!(it.call().keys(), ["k6"]);
 }
 
@@ -227,19 +224,16 @@ fn a_failed_batch_that_may_have_reached_the_server_is_retried_in_separate_halves
     let first = it.call();
     assert_eq!(first.keys(), ["k1", "k2"]);
     assert!(it.is_quiet(), "two calls are under way");
-    it.reply(&other, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&other, vec![retry_later()]);
     it.pass(SECOND_CALL);
     let second = it.call();
     assert_eq!(second.keys(), ["k3", "k4"]);
-    it.reply(
-        &second,
-        vec![refused(Verdict::Mismatch(Vec::new())), refused(Verdict::Mismatch(Vec::new()))],
-    );
+    it.reply(&second, vec![retry_later(), retry_later()]);
     it.end(&first, timed_out());
     it.pass(TIMEOUT);
     let (one, two) = (it.call(), it.call());
     assert_eq!((one.keys(), two.keys()), (vec!["k1".to_owned()], vec!["k2".to_owned()]));
-    it.reply(&one, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&one, vec![retry_later()]);
     assert_eq!(it.answers.len(), 4, "one bad operation does not take the others with it");
 }
 
@@ -332,7 +326,7 @@ fn responses_to_unknown_or_finished_calls_are_ignored() {
     it.feed(Input::StateAnswered { batch: call.batch + 1000, answer: timed_out() });
     it.reply(&call, vec![claimed(&call, LEASE)]);
     let (execution, _) = it.sent();
-    it.reply(&call, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&call, vec![retry_later()]);
     it.upstream(execution + 1000, answered(201, b""));
     assert!(it.is_quiet() && it.waits(stream));
 }

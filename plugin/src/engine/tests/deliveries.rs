@@ -1,11 +1,12 @@
-//! A claim includes `deliveries`, the digests that identify a request as following an HTTP redirect, only
-//! when the server needs them.
+//! A claim has older fingerprints, and the digests that recognise a followed redirect (`deliveries`),
+//! only when the server needs them.
 
-use latchkey_core::operation::{Detour, Reply};
+use latchkey_core::operation::{Detour, Reply, Verdict};
 use latchkey_core::wire::encode_reply;
 
 use super::fixture::{Fixture, LEASE, MS};
-use super::replies::claimed;
+use super::replies::{claimed, refused};
+use crate::metric::Metric;
 
 #[test]
 fn a_claim_omits_the_digests_for_recognising_redirects_until_the_server_asks() {
@@ -17,6 +18,27 @@ fn a_claim_omits_the_digests_for_recognising_redirects_until_the_server_asks() {
     let second = it.call();
     assert_eq!((second.claim().omits_deliveries, second.claim().deliveries.len()), (false, 2));
     assert_eq!(second.claim().execution, first.claim().execution);
+    assert_eq!((first.claim().candidates.len(), second.claim().candidates.len()), (1, 3));
+}
+
+#[test]
+fn only_a_full_claim_is_refused_for_its_fingerprint() {
+    for (verdict, metric) in [
+        (Verdict::Mismatch(Vec::new()), Metric::Mismatches),
+        (Verdict::RuleChanged, Metric::RuleChanged),
+    ] {
+        let mut it = Fixture::greeted();
+        let stream = it.submit("a");
+        let brief = it.call();
+        it.reply(&brief, vec![refused(verdict.clone())]);
+        assert!(it.waits(stream));
+        let full = it.call();
+        assert_eq!(full.claim().candidates.len(), 3);
+        it.reply(&full, vec![refused(verdict)]);
+        assert!(!it.waits(stream));
+        assert_eq!(it.counts, [metric]);
+        it.assert_idle();
+    }
 }
 
 #[test]

@@ -18,7 +18,6 @@ fn each_kind_of_refused_claim_has_its_status_and_metric_and_sends_nothing_upstre
         (Verdict::RetryLater { after_us: 1 }, 503, Metric::RetryLater),
         (Verdict::Exhausted { last_status: None }, 409, Metric::Exhausted),
         (Verdict::Held { last_status: None }, 409, Metric::Held),
-        (Verdict::Mismatch(Vec::new()), 422, Metric::Mismatches),
     ];
     for (verdict, status, metric) in verdicts {
         let mut it = Fixture::greeted();

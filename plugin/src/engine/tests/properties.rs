@@ -206,7 +206,7 @@ impl Run {
             }
             for call in std::mem::take(&mut self.calls) {
                 let sound = |operation| match event(operation) {
-                    FilterEvent::Claim(_) => refused(Verdict::Mismatch(Vec::new())),
+                    FilterEvent::Claim(_) => retry_later(),
                     FilterEvent::Renew(_) => renewed(),
                     FilterEvent::Complete { .. } | FilterEvent::Fail(_) => reported(),
                 };

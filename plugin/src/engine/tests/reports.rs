@@ -75,7 +75,7 @@ fn a_claim_does_not_wait_while_another_keys_outcome_is_stored_in_the_background(
     let claim = it.call();
     assert_eq!(claim.keys(), ["k2"]);
     it.reply(&completion, vec![reported()]);
-    it.reply(&claim, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&claim, vec![retry_later()]);
     it.assert_idle();
 }
 

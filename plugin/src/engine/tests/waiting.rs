@@ -149,9 +149,9 @@ fn a_request_with_a_different_body_sends_its_own_claim_instead_of_waiting() {
     let input = it.submission("k1", b"another body");
     it.feed(input);
     let claim = it.call();
-    it.reply(&claim, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&claim, vec![retry_later()]);
     assert!(it.waits(first));
-    assert_eq!(it.counted(Metric::Mismatches), 1);
+    assert_eq!(it.counted(Metric::RetryLater), 1);
 }
 
 #[test]

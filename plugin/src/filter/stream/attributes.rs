@@ -5,6 +5,7 @@
 //! `via_upstream` or `response_timeout`. A *local reply* is a response that Envoy has made itself.
 
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
+use latchkey_core::request::context::Context;
 
 use super::Stream;
 use crate::filter::host::{Host, integer_property};
@@ -39,6 +40,15 @@ impl Stream {
 
     pub(super) fn response_code_details(&self) -> Vec<u8> {
         self.host.property(&["response", "code_details"]).unwrap_or_default()
+    }
+}
+
+/// What an internal listener cannot see of the active stream.
+pub(super) fn context(host: &dyn Host) -> Context {
+    Context {
+        address: host.property(&["source", "address"]).unwrap_or_default(),
+        has_certificate: host.property(&["connection", "mtls"]).is_some_and(|flag| flag == [1]),
+        metadata: host.property(&["metadata"]).unwrap_or_default(),
     }
 }
 

@@ -13,7 +13,7 @@ use latchkey_core::request::find_key::Arrived;
 use latchkey_core::request::headers::{NO_PER_TRY_TIMEOUT, is_spoofed};
 use latchkey_core::request::misses;
 
-use super::attributes::{HostAttributes, route_cluster};
+use super::attributes::{HostAttributes, context, route_cluster};
 use super::counting::Missing;
 use super::{BodyProgress, Stream, StreamState, choosing};
 use crate::engine::Input;
@@ -375,7 +375,7 @@ impl Stream {
         let execution = shared.next_execution_id();
         let completed =
             plan.complete(&shared.config, &shared.secrets, execution, &shared.gateway, body);
-        let request = match completed {
+        let mut request = match completed {
             Ok(Some(request)) => Box::new(request),
             // The body has no key either, and the rule requires none.
             Ok(None) => return self.pass_unguarded(&shared, Missing::Key, None),
@@ -392,6 +392,8 @@ impl Stream {
         }
 
         let host = self.host.as_ref();
+        // Read this now, because the client may have hung up when the request is sent.
+        request.context = rule.sends_context.then(|| context(host));
         host.set_property(access_log::IDENTITY, request.identity.to_hex().as_bytes());
         shared.timings.start_claim(host, self.id);
         shared.mailbox.put(host, Input::Submit { stream: self.id, request, cluster });

@@ -2,15 +2,34 @@
 //! with a fingerprint in another format, it cannot compare the two. It then replies with a
 //! *detour*, and the filter claims again.
 
-use latchkey_core::config::plain_host;
+use latchkey_core::config::{Rule, plain_host};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour};
 
 use super::Digests;
 use crate::request::Send;
+use crate::request::parts::with_parts;
 
 impl Digests {
+    /// Whether the request has been hashed only as a new record needs it.
+    pub(crate) const fn is_brief(&self) -> bool {
+        !self.unhashed.is_empty()
+    }
+
+    /// Adds the fingerprints that a brief `claim` lacks. Call this before any other change.
+    pub fn complete(&mut self, claim: &mut Claim, send: &Send, rule: &Rule, secrets: &[Secret]) {
+        if !self.is_brief() {
+            return;
+        }
+
+        let full = with_parts(&self.unsent.headers(send), self.unsent.body(send), |request| {
+            Self::full(request, &self.unhashed, rule)
+        });
+        *self = Self { unsent: std::mem::take(&mut self.unsent), ..full };
+        claim.candidates = self.candidates(&claim.subject, Identity::of(&claim.subject), secrets);
+    }
+
     /// Changes `claim` as the server's reply asks, and computes its candidates again. Returns the
     /// digest of the storage name to claim next, or `None` if the change is impossible.
     pub(crate) fn apply_detour(
@@ -33,8 +52,7 @@ impl Digests {
             Detour::Name(index) | Detour::OrderName { index, .. } => {
                 self.switch_to_previous_name(index, claim)?;
             }
-            // The request may follow a redirect. The caller adds what the server needs to tell that,
-            // and the fingerprints stay.
+            // The caller completes the claim.
             Detour::Deliveries => {}
             Detour::FirstFraming => self.rehash_in_first_format(&claim.subject.host, send)?,
             // If `host` is really another host, the fingerprints stay, and the server then answers

@@ -2,8 +2,9 @@
 //!
 //! A key's record may have been stored under older settings, also under another name. So a request
 //! is hashed in each way that it may have been hashed then ([`recipes`]), and its claim lists the
-//! results as *candidates*. The hashes stay in memory until the server has replied, because it can
-//! ask for a changed claim ([`detour`]).
+//! results as *candidates*. Most keys have no record, so the first claim is *brief*: the request is
+//! hashed only as a new record needs it. The hashes stay in memory until the server has replied,
+//! because it can ask for the full claim, or for a changed one ([`detour`]).
 
 mod detour;
 mod old_keys;
@@ -18,8 +19,9 @@ use latchkey_core::record::Subject;
 use latchkey_core::request::{cookies, find_key};
 use latchkey_core::wire::CLAIM_CANDIDATES_MAX;
 
-pub(super) use self::recipes::Configured;
-use self::recipes::Recipes;
+pub(super) use self::recipes::Version;
+use self::recipes::{Configured, Recipes};
+use super::guarded::Unsent;
 
 /// The largest request whose fingerprint is recomputed if the key's record has another spelling of
 /// the request's host name. Kept small, because one callback may rehash a whole batch of requests.
@@ -35,9 +37,10 @@ pub struct Digests {
     by_name: Vec<Vec<usize>>,
     /// The request's host in its plain spelling: in lower case, and without a port.
     host: Vec<u8>,
-    /// A copy of the body if Envoy's router sends the request (attached mode). Needed if the key's
-    /// record has a fingerprint in the first format.
-    body: Option<Vec<u8>>,
+    /// While the claim is brief: the versions of the rule for each name.
+    unhashed: Vec<Vec<Version>>,
+    /// What is needed to hash the request again, besides what goes upstream.
+    pub(super) unsent: Unsent,
     /// The `Cookie` header of a session's request. It is hashed only if the request has to wait.
     cookies: Vec<u8>,
 }
@@ -66,9 +69,36 @@ impl Digest {
 }
 
 impl Digests {
-    /// Hashes `request`. `names` has the fingerprint settings for each name under which the key may
-    /// be stored: the current name first, and then those from before the rule changed.
-    pub(super) fn new(request: &Parts<'_>, names: &[Vec<Configured<'_>>], rule: &Rule) -> Self {
+    /// Hashes `request` in all ways. `names` has the versions of `rule` for each name under which the
+    /// key may be stored: the current name first, and then those from before the rule changed.
+    pub(super) fn full(request: &Parts<'_>, names: &[Vec<Version>], rule: &Rule) -> Self {
+        let names: Vec<_> = names.iter().map(|name| recipes::configured(name, rule)).collect();
+        Self::new(request, &names, rule)
+    }
+
+    /// As [`Self::full`], but hashes `request` only as a new record needs it.
+    pub(super) fn brief(request: &Parts<'_>, names: Vec<Vec<Version>>, rule: &Rule) -> Self {
+        let configured = recipes::configured(names.first().map_or(&[], Vec::as_slice), rule);
+        let Some(recipe) = recipes::for_new_record(&configured, rule, request) else {
+            return Self::full(request, &names, rule);
+        };
+
+        let digest = Digest::new(&recipe, recipe.framed(request), request.authority);
+        Self { unhashed: names, ..Self::of(vec![digest], vec![vec![0]], request) }
+    }
+
+    fn of(digests: Vec<Digest>, by_name: Vec<Vec<usize>>, request: &Parts<'_>) -> Self {
+        Self {
+            digests,
+            by_name,
+            host: plain_host(request.authority),
+            unhashed: Vec::new(),
+            unsent: Unsent::default(),
+            cookies: Vec::new(),
+        }
+    }
+
+    fn new(request: &Parts<'_>, names: &[Vec<Configured<'_>>], rule: &Rule) -> Self {
         let Recipes { distinct: recipes, mut by_name } = Recipes::new(request, names, rule);
 
         let mut frames = Recipe::frame_all(&recipes, request);
@@ -82,9 +112,7 @@ impl Digests {
             .zip(frames)
             .map(|(recipe, framed)| Digest::new(recipe, framed, request.authority))
             .collect();
-
-        let body = old_keys::copy_body_if_needed(request.body, &digests, rule);
-        Self { digests, by_name, host: plain_host(request.authority), body, cookies: Vec::new() }
+        Self::of(digests, by_name, request)
     }
 
     /// Hashes a `request` under `one_at_a_time`, which locks a customer's login session in place of
@@ -158,9 +186,9 @@ impl Digests {
         candidates
     }
 
-    /// The memory that the digests and the copied body use, in bytes.
+    /// The memory that the digests and the unsent parts use, in bytes.
     pub(super) fn size(&self) -> usize {
-        let mut bytes = self.body.as_ref().map_or(0, Vec::len);
+        let mut bytes = self.unsent.size();
         for digest in &self.digests {
             bytes = bytes.saturating_add(digest.framed.size());
         }

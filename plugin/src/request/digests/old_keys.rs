@@ -1,27 +1,20 @@
 //! Hashes a request as earlier releases did, so that the keys which they have stored still match
 //! their retries. The module `request::old_keys` of `latchkey_core` has the formats.
 
-use latchkey_core::config::{Execute, Rule, normalized_path, plain_host};
+use latchkey_core::config::{normalized_path, plain_host};
 use latchkey_core::fingerprint::{Framed, Parts, Recipe};
 
-use super::{Digest, Digests};
+use super::Digests;
 use crate::request::Send;
 
 /// Latchkey's first version stored no checksum of its recipe, so its records have 0 in that place.
 const FIRST_VERSION_RECIPE: u32 = 0;
 
-/// The largest request body that is copied when Envoy's router sends the request (attached mode).
-/// The copy is needed to compute a fingerprint in the format of Latchkey's first version.
-const COPIED_BYTES_MAX: usize = 64 * 1024;
-
 impl Digests {
     /// Computes the digests again in the format of Latchkey's first version. `None` if that is
-    /// impossible, as without the body.
+    /// impossible.
     pub(super) fn rehash_in_first_format(&mut self, claimed_host: &str, send: &Send) -> Option<()> {
-        let body = match send {
-            Send::Detached { body, .. } => body,
-            Send::Attached { .. } => self.body.as_ref()?,
-        };
+        let body = self.unsent.body(send);
         let claimed_host = claimed_host.as_bytes();
         // Keep the claim's spelling of the host only if it names the request's own host.
         let host = if plain_host(claimed_host) == self.host { claimed_host } else { &self.host };
@@ -34,17 +27,6 @@ impl Digests {
         }
         Some(())
     }
-}
-
-/// A copy of `body`, if it may have to be hashed again in the format of Latchkey's first version.
-/// Only attached mode needs the copy, because there only Envoy keeps the body.
-pub(super) fn copy_body_if_needed(body: &[u8], digests: &[Digest], rule: &Rule) -> Option<Vec<u8>> {
-    if rule.execute != Execute::Attached || body.len() > COPIED_BYTES_MAX {
-        return None;
-    }
-
-    let differs_in_first_format = digests.iter().any(|digest| digest.framed.has_changed());
-    if differs_in_first_format { Some(body.to_vec()) } else { None }
 }
 
 /// A second round of hash inputs if normalising changes the request's path, because every Envoy

@@ -5,11 +5,53 @@
 //! *variants*: the forms that it had before. The order matters, because a new record is stored with
 //! the first one, and a claim has room only for the first few.
 
-use latchkey_core::config::{Owner, Rule};
+use latchkey_core::config::{Owner, Rule, RuleMode};
 use latchkey_core::fingerprint::{Parts, Recipe};
 
 /// A recipe as one version of a rule writes it, and who owns a key under that version.
-pub(in crate::request) type Configured<'r> = (&'r Recipe, Owner<'r>);
+pub(super) type Configured<'r> = (&'r Recipe, Owner<'r>);
+
+/// A version of a rule under which a request's key may be stored.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::request) struct Version {
+    /// The index in the rule's `previous`. `None` for the current rule.
+    pub(in crate::request) previous: Option<usize>,
+    /// Whether other callers have the client's name under this version.
+    pub(in crate::request) is_shared: bool,
+}
+
+/// The recipes that these `versions` of `rule` write.
+pub(super) fn configured<'r>(versions: &[Version], rule: &'r Rule) -> Vec<Configured<'r>> {
+    let mut all = Vec::new();
+    for &Version { previous, is_shared } in versions {
+        let (recipes, client, key) = match previous.and_then(|index| rule.previous.get(index)) {
+            Some(previous) => (&previous.fingerprints, &previous.client, &previous.key),
+            None => (&rule.fingerprints, &rule.client, &rule.key),
+        };
+        all.extend(recipes.iter().map(|recipe| (recipe, Owner { client, key, is_shared })));
+    }
+    all
+}
+
+/// The first of the [`variants`] of `recipes`, with which a new record is stored. `None` if the
+/// rule's fingerprints have no implied headers.
+pub(super) fn for_new_record(
+    recipes: &[Configured<'_>],
+    rule: &Rule,
+    request: &Parts<'_>,
+) -> Option<Recipe> {
+    if !rule.has_implied_headers() {
+        return None;
+    }
+
+    let without_key = if rule.once_per.is_some() { without_key(recipes, rule) } else { Vec::new() };
+    let (recipe, owner) = match without_key.first() {
+        Some((recipe, owner)) => (recipe, *owner),
+        None => *recipes.first()?,
+    };
+    let implied = rule.implied(recipe, owner, request).into_iter().next()?;
+    Some(recipe.with_implied(implied, request))
+}
 
 /// The recipes of all names under which one key may be stored.
 pub(super) struct Recipes {
@@ -88,6 +130,11 @@ fn variants(recipes: &[Configured<'_>], rule: &Rule, request: &Parts<'_>) -> Vec
 fn without_key<'r>(recipes: &[Configured<'r>], rule: &Rule) -> Vec<(Recipe, Owner<'r>)> {
     // Rules for events cannot have `once_per`.
     if rule.is_for_events() {
+        return Vec::new();
+    }
+    // An observed request cannot be hashed later. If its record is from a time with `once_per`, it
+    // counts as another request, whose failure never frees the key.
+    if rule.mode == RuleMode::Observe && rule.once_per.is_none() {
         return Vec::new();
     }
 

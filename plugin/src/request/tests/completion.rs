@@ -192,7 +192,7 @@ fn the_response_to_a_large_body_names_the_limit() {
 }
 
 #[test]
-fn in_attached_mode_the_filter_removes_forbidden_headers_and_copies_no_large_body() {
+fn in_attached_mode_the_filter_removes_forbidden_headers_and_counts_the_body_that_it_keeps() {
     let config = config(&json!({"execute": {"mode": "attached"}}));
     let lines: [(&str, &[u8]); 6] = [
         ("content-length", b"5"),
@@ -203,7 +203,7 @@ fn in_attached_mode_the_filter_removes_forbidden_headers_and_copies_no_large_bod
         ("x-envoy-external-address", b"10.0.0.1"),
     ];
     let guarded = complete(&config, &request(&lines), b"pay 1");
-    assert!(complete(&config, &request(&lines), &vec![0; 100_000]).bytes() < 400);
+    assert!(complete(&config, &request(&lines), &vec![0; 100_000]).bytes() > 100_000);
     let Send::Attached { remove } = guarded.send else { panic!("it is attached") };
     let removed = [
         "idempotency-key",
@@ -299,6 +299,8 @@ fn fingerprints_stored_by_the_first_version_still_match_for_large_and_json_bodie
             (record.execution.0, record.candidate.recipe, record.candidate.fingerprint.version) =
                 ([1; 16], 0, version);
             record.candidate.fingerprint.digest = Identity::from_hex(digest).unwrap().0;
+            retry.digests.complete(&mut retry.claim, &retry.send, &config.rules[0], &secrets);
+            retry.claim.omits_deliveries = false;
             let Reply::ClaimAgain(detour) = ask(Some(record.clone()), &retry).reply else {
                 panic!("{mode}")
             };

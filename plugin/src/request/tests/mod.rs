@@ -1,6 +1,7 @@
 //! What is guarded, what passes and what is rejected.
 
 mod admission;
+mod brief;
 mod clients;
 mod completion;
 mod credentials;
@@ -106,10 +107,21 @@ fn sent(guarded: Guarded) -> (Vec<(String, String)>, Vec<u8>) {
     (headers, body)
 }
 
+fn secrets() -> [Secret; 2] {
+    ["new", "old"].map(|id| Secret::new(id.to_owned(), id.as_bytes()))
+}
+
+/// The request with all its fingerprints.
 fn complete(config: &Config, headers: &Headers, body: &[u8]) -> Guarded {
-    let secrets = ["new", "old"].map(|id| Secret::new(id.to_owned(), id.as_bytes()));
+    let mut it = brief(config, headers, body);
+    it.digests.complete(&mut it.claim, &it.send, &config.rules[it.rule], &secrets());
+    it
+}
+
+/// The request with its first claim.
+fn brief(config: &Config, headers: &Headers, body: &[u8]) -> Guarded {
     let plan = plan(config, headers);
-    plan.complete(config, &secrets, ExecutionId([7; 16]), "gateway-1", body.to_vec())
+    plan.complete(config, &secrets(), ExecutionId([7; 16]), "gateway-1", body.to_vec())
         .unwrap()
         .unwrap()
 }

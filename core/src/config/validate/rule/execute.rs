@@ -11,6 +11,10 @@ use crate::bounds::{
 use crate::config::{Execute, ExecuteTo, Rule, raw};
 
 pub(super) fn execute(field: &Field<'_>, raw: raw::Execute) -> Execute {
+    if raw.context && raw.cluster.is_none() {
+        field.at("context").error("is for an internal listener. Remove it, or set `cluster`");
+    }
+
     match raw.mode {
         raw::Mode::Detached => detached(field, raw),
         raw::Mode::Attached => attached(field, &raw),

@@ -99,6 +99,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
             raw.execute,
             raw::Execute { mode: raw::Mode::Detached, cluster: None, direct: None, .. }
         ),
+        sends_context: raw.execute.context,
         execute: execute(&field.at("execute"), raw.execute),
         terms,
         on_conflict: on_conflict(&field.at("on_conflict"), &raw.on_conflict, timeout_ms),

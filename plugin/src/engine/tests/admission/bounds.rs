@@ -78,7 +78,7 @@ fn memory_is_released_however_an_execution_ends() {
     let mut it = bounded(1_000_000);
     it.submit("refused");
     let claim = it.call();
-    it.reply(&claim, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&claim, vec![retry_later()]);
     it.assert_idle();
 
     it.submit("unreadable");

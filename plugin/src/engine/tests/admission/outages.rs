@@ -84,7 +84,7 @@ fn a_server_that_fails_every_other_call_is_no_outage() {
         it.end(&first, connection_refused());
         it.pass(200 * MS);
         let second = it.call();
-        it.reply(&second, vec![refused(Verdict::Mismatch(Vec::new()))]);
+        it.reply(&second, vec![retry_later()]);
     }
     assert!(it.passes.is_empty());
 }
@@ -109,7 +109,7 @@ fn a_request_that_overload_has_kept_waiting_until_an_outage_does_not_pass() {
     let streams: Vec<_> = (0..6).map(|number| it.submit(&format!("k{number}"))).collect();
     let first = it.call();
     it.pass(100 * MS);
-    it.reply(&first, vec![refused(Verdict::Mismatch(Vec::new()))]);
+    it.reply(&first, vec![retry_later()]);
 
     time_out_for(&mut it, 2 * PATIENCE);
     assert_eq!(it.response(streams[5]).outcome, "gateway_overloaded");

@@ -31,7 +31,7 @@ impl Fixture {
     /// Refuses the one claim that is on its way, which frees its place. Returns its key.
     fn free_place(&mut self) -> String {
         let claim = self.call();
-        self.reply(&claim, vec![refused(Verdict::Mismatch(Vec::new()))]);
+        self.reply(&claim, vec![retry_later()]);
         claim.keys().remove(0)
     }
 
@@ -180,8 +180,7 @@ fn a_report_goes_before_new_claims_that_were_there_first() {
     let calls = it.calls();
     it.upstream(running.execution, answered(201, b"paid"));
 
-    let refusals =
-        calls[0].operations.iter().map(|_| refused(Verdict::Mismatch(Vec::new()))).collect();
+    let refusals = calls[0].operations.iter().map(|_| retry_later()).collect();
     it.reply(&calls[0], refusals);
     assert!(matches!(event(&it.call().operations[0]), FilterEvent::Complete { .. }));
 }
@@ -235,7 +234,7 @@ fn a_reply_that_is_read_late_does_not_set_back_the_stores_clock() {
     let claim = it.call();
     let made_at = it.now;
     it.now += 2 * TIMEOUT;
-    it.reply_made_at(&claim, vec![refused(Verdict::Mismatch(Vec::new()))], made_at);
+    it.reply_made_at(&claim, vec![retry_later()], made_at);
 
     it.submit("k2");
     assert_eq!(it.call().void_after(), crate::engine::tests::fixture::AHEAD + it.now + TIMEOUT);
