@@ -158,6 +158,14 @@ spec:
       jsonPath: "..filters[?(@.name == 'envoy.filters.network.http_connection_manager')].typed_config"
       path: http2_protocol_options/initial_stream_window_size
       value: 2097152
+  # The filter hands over each response whole. This lets 1 GiB of them wait for a slow HTTP/2 client.
+  - type: type.googleapis.com/envoy.config.listener.v3.Listener
+    name: "default/eg/http"
+    operation:
+      op: add
+      jsonPath: "..filters[?(@.name == 'envoy.filters.network.http_connection_manager')].typed_config"
+      path: http2_protocol_options/max_outbound_frames
+      value: 70000
   # Hands the request's metadata and the client's address to the internal listener, in two headers.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
     name: "default/eg/http"

@@ -49,6 +49,9 @@ static_resources:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: ingress
+          http2_protocol_options:
+            # The filter hands over each response whole. This lets 1 GiB of them wait for a slow HTTP/2 client.
+            max_outbound_frames: 70000
           # The alerts send you to this log. docs/metrics.md explains its fields.
           access_log:
           - name: envoy.access_loggers.stdout

@@ -260,8 +260,11 @@ spec:
           # CHANGE: these apply to all routes. request_timeout ends slow uploads.
           request_timeout: 60s
           stream_idle_timeout: 300s
-          # For HTTP/2, this window limits the bodies that Envoy can hold. Istio's profile EDGE sets 64 KiB.
-          http2_protocol_options: { initial_stream_window_size: 2097152 }
+          http2_protocol_options:
+            # For HTTP/2, this window limits the bodies that Envoy can hold. Istio's profile EDGE sets 64 KiB.
+            initial_stream_window_size: 2097152
+            # The filter hands over each response whole. This lets 1 GiB of them wait for a slow HTTP/2 client.
+            max_outbound_frames: 70000
           # Next to Istio's own logs, a line for each request that Latchkey handles. The alerts send you to it.
           access_log:
           - name: latchkey

@@ -181,6 +181,9 @@ spec:
           # CHANGE: these apply to all routes. request_timeout ends slow uploads.
           request_timeout: 60s
           stream_idle_timeout: 300s
+          http2_protocol_options:
+            # The filter hands over each response whole. This lets 1 GiB of them wait for a slow HTTP/2 client.
+            max_outbound_frames: 70000
           # Next to Istio's own logs, a line for each request that Latchkey handles. The alerts send you to it.
           access_log:
           - name: latchkey

@@ -542,6 +542,12 @@ lints! {
         "Envoy holds the response of an attached attempt until it is stored. If it exceeds this \
          buffer, the client gets a 500 although the service ran the request."
         => "Raise the limit that the finding names above `store.response_body_max_bytes`.";
+    FrameLimitTooLow = ("frame-limit-too-low", Note):
+        "The filter hands each response and replay to Envoy whole. If a slow HTTP/2 client gets \
+         many large ones at once, Envoy takes their frames for a flood and closes the connection. \
+         The requests have run, and a response that was too large to store is lost."
+        => "Set the connection manager's `http2_protocol_options.max_outbound_frames` to 70000, \
+            which is 1 GiB of responses. `envoy-config` does that, unless you have set a value.";
     RepliesRewritten = ("replies-rewritten", Error):
         "Envoy treats the filter's responses and replays as local replies. This setting would \
          replace their status or body."

@@ -10,6 +10,7 @@ mod admin;
 mod buffers;
 mod certificate;
 mod clusters;
+mod frames;
 mod headers;
 mod identity;
 mod inner;
@@ -30,6 +31,7 @@ mod timeouts;
 use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
 pub(crate) use self::buffers::{BUFFER, BUFFER_DEFAULT_BYTES, ROUTE_BUFFERS, route_buffer_bytes};
+pub(crate) use self::frames::{FRAMES, FRAMES_DEFAULT, FRAMES_FOR_WINDOW, missing_frames};
 pub(crate) use self::identity::{
     CERTIFICATE_HEADER, DECLARE, EARLY, SAME_CLIENTS, SET_BY, collect, computes_names,
     declared_proxy, headers_to_remove, is_always_removed, is_removed_early, is_written_by_filter,
@@ -181,6 +183,7 @@ fn check_as_enforced(case: &Case<'_>, found: &mut Findings) {
     protocols::check(case, found);
     rejections::check(case, found);
     buffers::check(case, found);
+    frames::check(case, found);
     replies::check(case, found);
     markers::check(case, found);
     responses::losses::check(case, found);

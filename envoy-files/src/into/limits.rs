@@ -1,6 +1,6 @@
 //! `envoy-config --into`: raises the buffer limits and timeouts that would end a request while the
-//! filter holds it. Also keeps the calls that wait for a late response (*listening*) within the
-//! clusters' circuit breakers.
+//! filter holds it, and the limit of frames that would lose its response. Also keeps the calls that
+//! wait for a late response (*listening*) within the clusters' circuit breakers.
 
 use latchkey_core::config::{Config, Execute, Rule};
 
@@ -8,8 +8,8 @@ use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::{filters, rules};
 use crate::checks::{
-    BUFFER, BUFFER_DEFAULT_BYTES, MARGIN_MS, ROUTE_BUFFERS, STREAM_IDLE_DEFAULT_MS,
-    route_buffer_bytes,
+    BUFFER, BUFFER_DEFAULT_BYTES, FRAMES, FRAMES_DEFAULT, MARGIN_MS, ROUTE_BUFFERS,
+    STREAM_IDLE_DEFAULT_MS, missing_frames, route_buffer_bytes,
 };
 use crate::edit::Change;
 use crate::input::InputError;
@@ -25,6 +25,13 @@ const STREAM_IDLE: &str = "stream_idle_timeout";
 pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], plan: &mut Plan) {
     let manager = target.manager;
     raise_buffers(target, config, reaches, plan);
+    // The owner's own limit protects against floods, so it stays. `latchkey check` judges it.
+    if manager.node.at(FRAMES).is_none()
+        && let Some(frames) = missing_frames(manager, config)
+    {
+        plan.note_limit(FRAMES, FRAMES_DEFAULT, frames);
+        plan.change(Change::set(manager.node.path_of(FRAMES), frames));
+    }
 
     let wait_ms = config.rules.iter().map(client_wait_ms).max().unwrap_or_default();
     for field in

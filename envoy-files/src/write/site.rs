@@ -85,6 +85,8 @@ pub(super) struct Listener {
     pub(super) name: String,
     pub(super) buffer_bytes: u64,
     pub(super) window_bytes: u64,
+    /// Whether the user has chosen a limit for the frames that wait for an HTTP/2 client.
+    pub(super) has_own_frame_limit: bool,
     /// In whole seconds, rounded up. 0 is off.
     pub(super) request_timeout_s: Option<u64>,
     pub(super) idle_timeout_s: Option<u64>,

@@ -10,7 +10,7 @@ use latchkey_core::config::{ClientName, Config};
 use serde::Serialize;
 
 use super::authentication::SERVICES_CREDENTIALS;
-use crate::checks::MARGIN_MS;
+use crate::checks::{FRAMES_FOR_WINDOW, MARGIN_MS};
 use crate::input::{Document, InputError};
 use crate::rules::{client_wait_ms, execute_cluster};
 
@@ -46,6 +46,8 @@ pub(super) struct Surroundings {
     /// Envoy's default for idle streams, unless a rule needs more.
     long_idle_timeout_s: u64,
     pub(super) buffer_bytes: u64,
+    /// How many frames may wait for one HTTP/2 client.
+    outbound_frames: u64,
     /// How long a pod that stops has to wait for its executions.
     drain_s: u64,
 }
@@ -66,6 +68,7 @@ impl Surroundings {
             request_timeout_s: timeout_s(config, REQUEST_TIMEOUT_S),
             long_idle_timeout_s: timeout_s(config, LONG_IDLE_TIMEOUT_S),
             buffer_bytes: buffer_bytes(config),
+            outbound_frames: FRAMES_FOR_WINDOW,
             drain_s: DRAIN_S.max((longest_wait_ms(config) + DRAIN_MARGIN_MS).div_ceil(1_000)),
         })
     }

@@ -320,6 +320,10 @@ const CASES: &[Case] = &[
         without_token(it);
         *it.plugin("vm_config.environment_variables.host_env_keys") = json!(["LATCHKEY_SECRET"]);
     }),
+    ("frame-limit-too-low", |it| remove(it.manager(0, "http2_protocol_options"), "max_outbound_frames")),
+    ("frame-limit-too-low", |it| {
+        *it.manager(0, "http2_protocol_options") = json!({ "max_concurrent_streams": 100, "max_outbound_frames": 20_000 });
+    }),
     ("buffer-too-small", |it| *it.manager(0, "http2_protocol_options.initial_stream_window_size") = json!(65_536)),
     ("buffer-too-small", |it| {
         *it.manager(0, "codec_type") = json!("HTTP3");

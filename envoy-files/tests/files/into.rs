@@ -66,6 +66,22 @@ pub(crate) fn rules(envoy: &mut Bootstrap) -> Value {
 }
 
 #[test]
+fn the_limit_of_frames_rises_as_far_as_needed_unless_the_user_has_set_one() {
+    const FRAMES: &str = "http2_protocol_options.max_outbound_frames";
+    assert_eq!(*fitted(&envoy(), &with_rules(RULES)).manager(0, FRAMES), 70_000);
+
+    let mut few_streams = envoy();
+    *few_streams.manager(0, "http2_protocol_options.max_concurrent_streams") = json!(10);
+    assert_eq!(*fitted(&few_streams, &with_rules(RULES)).manager(0, FRAMES), 20_520);
+
+    let mut own = envoy();
+    *own.manager(0, FRAMES) = json!(5_000);
+    let new = run(&own, &with_rules(RULES)).unwrap();
+    assert_eq!(*Bootstrap(serde_json::from_str(&new.text).unwrap()).manager(0, FRAMES), 5_000);
+    assert!(ids(&new.findings).contains(&"frame-limit-too-low"));
+}
+
+#[test]
 fn a_provider_keeps_its_key_in_a_request_without_a_body() {
     let derived = RULES.replace(r#""client""#, r#""key": { "upstream": "derived" }, "client""#);
     let asking = RULES.replace(r#""client""#, r#""on_ambiguous": "ask", "client""#);

@@ -334,6 +334,15 @@ fn routes_can_raise_the_buffer_limit() {
 }
 
 #[test]
+fn envoys_limit_of_frames_is_valid_with_few_streams_or_without_http_2() {
+    clean(|it| *it.manager(0, "http2_protocol_options") = json!({ "max_concurrent_streams": 4 }));
+    clean(|it| {
+        *it.manager(0, "http2_protocol_options") = json!({});
+        *it.manager(0, "codec_type") = json!("HTTP1");
+    });
+}
+
+#[test]
 fn a_small_window_is_valid_if_routes_raise_it_or_nobody_speaks_http_2() {
     let small = |it: &mut Bootstrap| {
         *it.manager(0, "http2_protocol_options.initial_stream_window_size") = json!(65_536);

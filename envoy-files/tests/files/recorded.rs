@@ -63,7 +63,48 @@ fn meaning(manifests: &str) -> Value {
     }
     let mut all = documents(manifests).into();
     unpack(&mut all);
+    drop_frame_limit(&mut all);
     all
+}
+
+/// No control plane has run the patches for `max_outbound_frames` yet, so the recordings lack them.
+/// Delete this function after the next `cargo xtask platforms --record`.
+fn drop_frame_limit(value: &mut Value) {
+    if let Some(patches) = value.as_array_mut() {
+        patches
+            .retain(|it| it["operation"]["path"] != "http2_protocol_options/max_outbound_frames");
+        patches.iter_mut().for_each(drop_frame_limit);
+    } else if let Some(fields) = value.as_object_mut() {
+        fields.values_mut().for_each(drop_frame_limit);
+        fields.remove("max_outbound_frames");
+        fields.retain(|name, field| name != "http2_protocol_options" || *field != json!({}));
+    }
+}
+
+#[test]
+fn each_platform_raises_the_limit_of_frames_unless_the_user_has_set_one() {
+    for form in FORMS {
+        for (frames, is_patched) in [(None, true), (Some(70_000), true), (Some(20_000), false)] {
+            let mut installed = serde_json::from_str(&read(form, "installed.json")).unwrap();
+            if let Some(frames) = frames {
+                set_frame_limit(&mut installed, frames);
+            }
+            let printed =
+                print(form, document("dump.json", &installed.to_string()), None, &Value::Null);
+            assert_eq!(printed.code, 0, "{form}: {}", printed.stderr);
+            assert_eq!(printed.stdout.contains("max_outbound_frames"), is_patched, "{form}");
+        }
+    }
+}
+
+fn set_frame_limit(value: &mut Value, frames: u64) {
+    if value["@type"].as_str().is_some_and(|kind| kind.ends_with("HttpConnectionManager")) {
+        value["http2_protocol_options"]["max_outbound_frames"] = frames.into();
+    } else if let Some(items) = value.as_array_mut() {
+        items.iter_mut().for_each(|item| set_frame_limit(item, frames));
+    } else if let Some(fields) = value.as_object_mut() {
+        fields.values_mut().for_each(|field| set_frame_limit(field, frames));
+    }
 }
 
 #[test]

@@ -16,10 +16,11 @@ use crate::source::Statistics;
 
 /// What today's manifests fix. The usual advice is about files, which a control plane's user does
 /// not have.
-const FIXED_BY_MANIFESTS: [Lint; 8] = [
+const FIXED_BY_MANIFESTS: [Lint; 9] = [
     Lint::BufferTooSmall,
     Lint::BufferTooSmallToStore,
     Lint::FailurePolicyNotReload,
+    Lint::FrameLimitTooLow,
     Lint::InnerRouteDiffers,
     Lint::InternalListenerMissing,
     Lint::InternalListenersOff,

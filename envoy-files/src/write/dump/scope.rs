@@ -5,6 +5,7 @@ use latchkey_core::config::{Config, Rule};
 
 use super::question::Question;
 use crate::checks::running::POLICY_STATUS;
+use crate::checks::{FRAMES, FRAMES_FOR_WINDOW};
 use crate::input::InputError;
 use crate::read::{Filter, Gateway, Manager, Route, Traffic};
 use crate::write::choices::EXECUTE_CLUSTER;
@@ -46,16 +47,19 @@ impl<'a> Scope<'a> {
             let seconds = |field| manager.node.milliseconds(field).map(|ms| ms.div_ceil(1_000));
             let buffer = manager.listener.number("per_connection_buffer_limit_bytes");
             let window = manager.node.number("http2_protocol_options.initial_stream_window_size");
+            let frames = manager.node.number(FRAMES);
             let own = Listener {
                 name: name_of(manager),
                 buffer_bytes: buffer.unwrap_or_default(),
                 window_bytes: window.unwrap_or_default(),
+                has_own_frame_limit: frames.is_some_and(|frames| frames != FRAMES_FOR_WINDOW),
                 request_timeout_s: seconds("request_timeout"),
                 idle_timeout_s: seconds("stream_idle_timeout"),
             };
             // One patch changes all filter chains of a listener, and must lower no limit.
             if let Some(known) = all.iter_mut().find(|known| known.name == own.name) {
                 known.window_bytes = known.window_bytes.max(own.window_bytes);
+                known.has_own_frame_limit |= own.has_own_frame_limit;
                 known.request_timeout_s = known.request_timeout_s.max(own.request_timeout_s);
                 known.idle_timeout_s = known.idle_timeout_s.max(own.idle_timeout_s);
             } else {

@@ -1,5 +1,6 @@
 //! Which outcome a response has, and what its replays keep.
 
+mod bursts;
 mod challenges;
 mod first_responses;
 mod from_envoy;
