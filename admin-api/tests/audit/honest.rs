@@ -7,7 +7,7 @@ use latchkey_admin_api::FlawKind::{Restarted, Trimmed, Unchained, Unsigned};
 use latchkey_admin_api::Integrity::{Intact, NotCovered, NotIntact};
 use latchkey_admin_api::{AuditLog, GatewaySecrets, VerifyOptions, audit_expiries};
 use latchkey_api::audit::Action;
-use latchkey_state::transfer::{copy_log_since, latest_block_number};
+use latchkey_state::transfer::{latest_block_number, log_since, put};
 use latchkey_state::{Collection, Driver, Kept, Name};
 
 use crate::history::{DAY_US, History, SECRET, digest, next_number};
@@ -250,7 +250,8 @@ async fn a_copy_that_caught_only_some_of_the_latest_rows_is_completed() {
     copy.restore(&scanned).await;
     assert_eq!(copy.verify(None).await.result, NotIntact);
 
-    copy_log_since(&*history.store, &*copy.store, block_number).await.unwrap();
+    let write = async |page| put(&*copy.store, page, |_, _| true).await.map(drop);
+    log_since(&*history.store, block_number, write, |error| error).await.unwrap();
     let verified = copy.verify(None).await;
     assert_eq!((verified.result, verified.entries), (Intact, 303));
 }

@@ -172,6 +172,12 @@ pub trait Inventory: Store {
     /// If the store cannot be reached, or an entry is unreadable.
     async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError>;
 
+    /// How many bytes a copy should gather before it writes them, while no server uses the store.
+    /// With 0, it writes each page of its scan at once.
+    fn filling_bytes(&self) -> usize {
+        0
+    }
+
     /// Looks for damage, and if `thorough` also compares indexes. Database servers check their own
     /// files.
     ///
@@ -413,6 +419,15 @@ impl Debug for Value {
     }
 }
 
+// === impl Kept ===
+
+impl Kept {
+    /// Whether the entry has expired before `now`.
+    pub(crate) fn has_ended(self, now: StoreTime) -> bool {
+        matches!(self, Self::Until(end) if end < now)
+    }
+}
+
 // === impl Addition ===
 
 impl Addition {
@@ -444,9 +459,17 @@ impl Answers {
 // === impl Write ===
 
 impl Write {
+    /// The size of the value that this writes, or 0.
+    pub(crate) const fn bytes(&self) -> usize {
+        match &self.change {
+            Change::Put(value, _) => value.bytes.len(),
+            Change::Nothing | Change::Read | Change::Delete => 0,
+        }
+    }
+
     /// Whether the value is large enough to delay other requests on a shared connection.
-    pub(crate) fn is_large(&self) -> bool {
-        matches!(&self.change, Change::Put(value, _) if value.bytes.len() > LARGE_BYTES)
+    pub(crate) const fn is_large(&self) -> bool {
+        self.bytes() > LARGE_BYTES
     }
 
     /// Whether this `Write` is a plain read: it changes no value or counter, and has no deadline.

@@ -2,9 +2,9 @@
 
 use latchkey_core::time::MINUTE_US;
 
-use super::{PAGE_SIZE, put};
+use super::PAGE_SIZE;
 use crate::tables::Log;
-use crate::{Collection, Entry, Kept, Store, StoreError, Value};
+use crate::{Collection, Entry, Kept, Store, StoreError};
 
 /// An entry of the audit log is covered by a signed block of the log's chain within this time, in
 /// µs.
@@ -19,51 +19,44 @@ pub async fn latest_block_number(store: &dyn Store) -> Result<u64, StoreError> {
     Ok(latest.first().map_or(0, |(name, _)| Log::number(name)))
 }
 
-/// Copies what the audit log has gained since [`latest_block_number`] returned `block_number`.
+/// Gives `take` each page of what the audit log has gained since [`latest_block_number`] returned
+/// `block_number`.
 ///
 /// A scan of the store misses some rows that servers write meanwhile. If it finds a block of the
 /// log's hash chain, but misses an entry that the block signs or the block before, the copy looks
 /// tampered with.
 ///
 /// # Errors
-/// If `from` cannot be read, or `to` cannot be written.
-pub async fn copy_log_since(
-    from: &dyn Store,
-    to: &dyn Store,
+/// The error of `take`, or what `explain` makes of an error of the store.
+pub async fn log_since<E>(
+    store: &dyn Store,
     block_number: u64,
-) -> Result<(), StoreError> {
+    mut take: impl AsyncFnMut(Vec<Entry>) -> Result<(), E>,
+    explain: impl Fn(StoreError) -> E,
+) -> Result<(), E> {
     // The numbers of blocks and entries are times in µs.
     let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
 
-    // Copy the audit log's hash chain before its entries. A block is written after the entries that
+    // Read the audit log's hash chain before its entries. A block is written after the entries that
     // it signs, so no copied block lacks its entries.
-    copy_rows_since(from, to, Collection::Chain, earliest).await?;
-    copy_rows_since(from, to, Collection::Audit, earliest).await
-}
+    for collection in [Collection::Chain, Collection::Audit] {
+        let mut after = None;
+        loop {
+            let mut page = Vec::new();
+            for (name, value) in store.list(collection, after, PAGE_SIZE).await.map_err(&explain)? {
+                if Log::number(&name) >= earliest {
+                    after = Some(name);
+                    page.push(Entry { collection, name, value, kept: Kept::Listed });
+                }
+            }
 
-/// Copies the rows of the log in `collection` whose number is at least `earliest`. A log lists its
-/// latest row first, so the first older row ends the copy.
-async fn copy_rows_since(
-    from: &dyn Store,
-    to: &dyn Store,
-    collection: Collection,
-    earliest: u64,
-) -> Result<(), StoreError> {
-    let mut after = None;
-    loop {
-        let mut page = Vec::new();
-        for (name, value) in from.list(collection, after, PAGE_SIZE).await? {
-            if Log::number(&name) >= earliest {
-                after = Some(name);
-                page.push(Entry { collection, name, value, kept: Kept::Listed });
+            // A log lists its latest row first, so the first older row ends the search.
+            let is_last_page = page.len() < PAGE_SIZE;
+            take(page).await?;
+            if is_last_page {
+                break;
             }
         }
-
-        let is_last_page = page.len() < PAGE_SIZE;
-        let always_overwrite = |_: &mut Entry, _: &Value| true;
-        put(to, page, always_overwrite).await?;
-        if is_last_page {
-            return Ok(());
-        }
     }
+    Ok(())
 }

@@ -5,12 +5,12 @@
 //! its data is now in another store. Servers refuse a store with either mark.
 //!
 //! This file reads and writes entries, stamps and counters. `filling` prepares the destination, and
-//! `audit_log` copies the audit log's rows that were written during the copy.
+//! `audit_log` reads the audit log's rows that were written during the copy.
 
 mod audit_log;
 mod filling;
 
-pub use audit_log::{copy_log_since, latest_block_number};
+pub use audit_log::{latest_block_number, log_since};
 pub use filling::Filling;
 
 use std::time::Duration;
@@ -24,8 +24,8 @@ use latchkey_core::wire::encode_record;
 use crate::formats::records;
 use crate::formats::stamps::{refusal, stamp_entry, stamp_in, stamps_of};
 use crate::{
-    Change, Collection, Cursor, Entry, Inventory, Kept, Name, Store, StoreError, Swapped, Value,
-    Version, Write,
+    Change, Collection, Cursor, Entry, Inventory, Name, Store, StoreError, Swapped, Value, Version,
+    Write,
 };
 
 /// How many entries a copy transfers in one request to the store: few enough that it hardly delays
@@ -41,6 +41,8 @@ pub struct Pages<'a> {
     store: &'a dyn Inventory,
     /// Where the next page begins. `None` after the last page, or after an error.
     next: Option<Cursor>,
+    /// Pages are joined until they take this many bytes.
+    joined_bytes: usize,
 }
 
 /// An entry that [`put`] still has to write.
@@ -57,7 +59,14 @@ impl<'a> Pages<'a> {
     /// write time.
     #[must_use]
     pub fn of(store: &'a dyn Inventory) -> Self {
-        Self { store, next: Some(Cursor::default()) }
+        Self { store, next: Some(Cursor::default()), joined_bytes: 0 }
+    }
+
+    /// Joins pages until they take this many `bytes`.
+    #[must_use]
+    pub const fn joined_to(mut self, bytes: usize) -> Self {
+        self.joined_bytes = bytes;
+        self
     }
 
     /// The next page, which may be empty.
@@ -65,11 +74,26 @@ impl<'a> Pages<'a> {
     /// # Errors
     /// If the store cannot be read.
     pub async fn next(&mut self) -> Result<Option<Vec<Entry>>, StoreError> {
-        let Some(from) = self.next.take() else { return Ok(None) };
-        let (mut entries, next) = self.store.scan(from, PAGE_SIZE).await?;
-        self.next = next;
-        entries.retain(|entry| entry.collection != Collection::Stamps);
-        Ok(Some(entries))
+        if self.next.is_none() {
+            return Ok(None);
+        }
+
+        let mut page = Vec::new();
+        let mut bytes = 0;
+        while let Some(from) = self.next.take() {
+            let (entries, next) = self.store.scan(from, PAGE_SIZE).await?;
+            self.next = next;
+            for entry in entries {
+                if entry.collection != Collection::Stamps {
+                    bytes += size_of::<Entry>() + entry.value.bytes.len();
+                    page.push(entry);
+                }
+            }
+            if bytes >= self.joined_bytes {
+                break;
+            }
+        }
+        Ok(Some(page))
     }
 }
 
@@ -206,7 +230,7 @@ pub async fn put(
     mut replaces: impl FnMut(&mut Entry, &Value) -> bool,
 ) -> Result<Vec<Entry>, StoreError> {
     let now = store_time(store).await?;
-    entries.retain(|entry| !matches!(entry.kept, Kept::Until(end) if end < now));
+    entries.retain(|entry| !entry.kept.has_ended(now));
 
     let mut pending: Vec<_> =
         entries.into_iter().map(|entry| PendingWrite { entry, expected: None }).collect();

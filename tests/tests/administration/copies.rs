@@ -86,7 +86,12 @@ async fn a_restore_lists_the_gap_open_keys_duplicates_and_tokens() {
         let kept = site.json("latchkey token create --name kept --role viewer")?;
         let paid = site.pay(CONTINUES, "order", 20).await?;
         site.holds("unknown").await?;
+        // The first file is what a killed backup leaves, and the second is somebody else's.
+        site.run("echo half | tee backup.0123456789abcdef.partial backup.own.partial")?;
         let backup = site.json("latchkey store backup backup")?;
+        let full_disk = "ulimit -f 8; trap '' XFSZ; latchkey store backup backup-2";
+        site.fails(full_disk, 1, "Cannot write backup-2")?;
+        ensure!(site.run("echo backup*")? == "backup backup.own.partial\n");
         site.fails("latchkey store backup backup", 1, "exists")?;
         site.run(&format!("latchkey token revoke {}", token["id"]))?;
 

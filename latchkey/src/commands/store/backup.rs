@@ -1,17 +1,16 @@
 //! `latchkey store backup`: copies all data into a new SQLite file, which gets its name only when
 //! it is complete. The file also gets the store's *stamp*: its id, and the time of its last write.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use latchkey_admin_api::setup;
 use latchkey_api::text::many;
-use latchkey_core::data_loss::Found;
-use latchkey_state::StoreUrl;
+use latchkey_core::data_loss::{Found, StoreStamp};
 use latchkey_state::open::drive;
-use latchkey_state::transfer::Filling;
+use latchkey_state::stores::sqlite::BackupFile;
+use latchkey_state::{StoreError, Version};
 use serde_json::json;
 
-use super::copy::{fill, not_empty};
 use super::opened::Opened;
 use super::report;
 use crate::commands::shared::failure::Failure;
@@ -19,6 +18,10 @@ use crate::commands::shared::open_store::{Absent, Located, StoreArguments, locat
 use crate::data_loss;
 use crate::output::print_aside;
 use crate::text::time;
+
+/// An unfinished backup is called `FILE.NUMBER.partial`. The number is random, so that two commands
+/// never write into one file.
+const PARTIAL: &str = "partial";
 
 /// Copies the store into a new SQLite `file`, while servers may run. If the store has lost keys,
 /// this writes the backup and then fails.
@@ -50,17 +53,13 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     stamp.doubts_tokens_before_us =
         stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
 
-    let partial = PathBuf::from(format!("{name}.partial"));
-    let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
-    let filling =
-        to.name_in_error(Filling::begin(&*to.store)).await?.ok_or_else(|| not_empty(&to))?;
-    let keys = fill(&from, &to).await?;
-    to.name_in_error(filling.finish(&stamp)).await?;
-
-    // Close the file before it is renamed.
-    drop(to);
-    publish(&partial, file)
-        .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
+    remove_partial_files(file);
+    let partial = file.with_added_extension(format!("{:016x}.{PARTIAL}", Version::random().0));
+    let written = write(&from, &stamp, &partial, file).await;
+    if written.is_err() {
+        let _may_be_missing = std::fs::remove_file(&partial);
+    }
+    let keys = written?;
 
     let text = format!(
         "{name} has {}, as of {}.\n",
@@ -89,14 +88,45 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     Err(Failure::NotDone(format!("{lost} This backup lacks them too, so keep the older ones.")))
 }
 
-/// Renames the closed SQLite file `partial` to `file`, so that the name survives a power failure.
+/// Writes the backup into `partial`, and then renames it to `file`. Returns how many keys it has.
+async fn write(
+    from: &Opened,
+    stamp: &StoreStamp,
+    partial: &Path,
+    file: &Path,
+) -> Result<usize, Failure> {
+    let cannot_write =
+        |why: &str| Failure::NotDone(format!("Cannot write {}: {why}.", file.display()));
+    let explain = |error: StoreError| cannot_write(error.reason());
+
+    let mut backup = BackupFile::create(partial).map_err(explain)?;
+    let joined_bytes = 0;
+    let keys =
+        from.copy_entries(joined_bytes, async |page| backup.add(page).map_err(explain)).await?;
+    let counts = from.name_in_error(from.store.counts()).await?;
+    backup.finish(&counts, stamp).map_err(explain)?;
+
+    publish(partial, file).map_err(|error| cannot_write(&error.to_string()))?;
+    Ok(keys)
+}
+
+/// Renames `partial` to `file`, so that the name survives a power failure.
 fn publish(partial: &Path, file: &Path) -> std::io::Result<()> {
-    // SQLite removes its write-ahead log once all data is in the file itself.
-    if Path::new(&format!("{}-wal", partial.display())).exists() {
-        return Err(std::io::Error::other(
-            "the disk is full, or another program has the file open",
-        ));
-    }
     std::fs::rename(partial, file)?;
     std::fs::File::open(file.with_file_name("."))?.sync_all()
+}
+
+/// Removes what interrupted backups into `file` have left. If such a backup still runs, it fails
+/// when it renames its file.
+fn remove_partial_files(file: &Path) {
+    let Ok(folder) = std::fs::read_dir(file.with_file_name(".")) else { return };
+    for path in folder.flatten().map(|entry| entry.path()) {
+        let with_number = path.with_extension("");
+        let is_partial = path.extension().is_some_and(|extension| extension == PARTIAL)
+            && with_number.extension().is_some_and(|number| number.len() == 16)
+            && with_number.file_stem() == file.file_name();
+        if is_partial {
+            let _only_takes_space = std::fs::remove_file(path);
+        }
+    }
 }

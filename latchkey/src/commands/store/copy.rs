@@ -6,9 +6,7 @@
 
 use latchkey_api::text::many;
 use latchkey_core::data_loss::{Keys, MovePlan, StoreStamp, plan_move};
-use latchkey_state::transfer::{
-    Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
-};
+use latchkey_state::transfer::{Filling, is_served, mark_as_moved, put, whole_stamp};
 use latchkey_state::{Entry, StoreUrl};
 use serde_json::json;
 
@@ -168,7 +166,7 @@ fn still_served(store: &Opened) -> Failure {
     ))
 }
 
-pub(super) fn not_empty(target: &Opened) -> Failure {
+fn not_empty(target: &Opened) -> Failure {
     Failure::NotDone(format!(
         "{} has a server, keys or tokens. Nothing was changed. Name an empty store, unless this \
          one has served real requests. In that case, add to it with `latchkey store backup` and \
@@ -189,20 +187,10 @@ async fn total_keys(store: &Opened) -> Result<usize, Failure> {
 }
 
 /// Copies all entries, and returns how many keys there are among them.
-pub(super) async fn fill(from: &Opened, to: &Opened) -> Result<usize, Failure> {
-    let mut keys = 0;
-    let write = async |page: Vec<Entry>| {
-        // `true` replaces whatever `to` has under an entry's name.
-        let written = to.name_in_error(put(&*to.store, page, |_, _| true)).await?;
-        keys += count_keys(&written);
-        Ok(())
-    };
-
-    // Servers may write during a backup, and the scan misses some of their audit entries. So copy
-    // the latest part of the audit log again afterwards, or it would look tampered with.
-    let block_number = from.name_in_error(latest_block_number(&*from.store)).await?;
-    from.read("Copying", write).await?;
-    from.name_in_error(copy_log_since(&*from.store, &*to.store, block_number)).await?;
+async fn fill(from: &Opened, to: &Opened) -> Result<usize, Failure> {
+    // `true` replaces whatever `to` has under an entry's name.
+    let write = async |page| to.name_in_error(put(&*to.store, page, |_, _| true)).await;
+    let keys = from.copy_entries(to.store.filling_bytes(), write).await?;
     to.take_counts(from).await?;
     Ok(keys)
 }

@@ -11,9 +11,12 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::connect;
 use latchkey_state::stores::sqlite::SqliteStore;
-use latchkey_state::transfer::{Pages, find, raise_counts, whole_stamp};
+use latchkey_state::transfer::{
+    Pages, find, latest_block_number, log_since, raise_counts, whole_stamp,
+};
 use latchkey_state::{Collection, Entry, Inventory, StoreError, StoreUrl, Version};
 
+use super::count_keys;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::wait_for_store;
 use crate::output::print_aside;
@@ -101,9 +104,19 @@ impl Opened {
     pub(super) async fn read(
         &self,
         doing: &str,
+        take: impl AsyncFnMut(Vec<Entry>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        self.read_joined(doing, 0, take).await
+    }
+
+    /// Like [`Self::read`], but joins pages until they take `joined_bytes`.
+    pub(super) async fn read_joined(
+        &self,
+        doing: &str,
+        joined_bytes: usize,
         mut take: impl AsyncFnMut(Vec<Entry>) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let mut pages = Pages::of(&*self.store);
+        let mut pages = Pages::of(&*self.store).joined_to(joined_bytes);
         let mut count = 0;
         let mut shown = Instant::now();
         while let Some(page) = self.name_in_error(pages.next()).await? {
@@ -115,6 +128,27 @@ impl Opened {
             }
         }
         Ok(())
+    }
+
+    /// Gives `write` all entries that a copy or a backup needs. `write` must replace an entry that
+    /// it gets twice, and return the entries that it has added. Returns how many of them are keys.
+    pub(super) async fn copy_entries(
+        &self,
+        joined_bytes: usize,
+        mut write: impl AsyncFnMut(Vec<Entry>) -> Result<Vec<Entry>, Failure>,
+    ) -> Result<usize, Failure> {
+        let mut keys = 0;
+        let mut take = async |page: Vec<Entry>| {
+            keys += count_keys(&write(page).await?);
+            Ok(())
+        };
+
+        // Servers may write during a backup, and the scan misses some of their audit entries. So
+        // copy the latest part of the audit log again afterwards, or it would look tampered with.
+        let block_number = self.name_in_error(latest_block_number(&*self.store)).await?;
+        self.read_joined("Copying", joined_bytes, &mut take).await?;
+        log_since(&*self.store, block_number, take, |error| failure(&self.url, &error)).await?;
+        Ok(keys)
     }
 
     /// Raises this store's counters to those of `from`.

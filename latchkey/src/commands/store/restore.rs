@@ -137,7 +137,10 @@ pub(super) async fn restore(
     let removed = to.name_in_error(removed_since(&driver, written_at_us)).await?;
     // The other store may be a trial copy, on which operators have practised.
     let distrusts_decisions = merge && !keep_decisions;
-    let mut report = add_entries(&backup, &to, &driver, &removed, distrusts_decisions).await?;
+    // Servers may use a store that is not empty, and must not wait for large writes.
+    let joined_bytes = if filling.is_some() { to.store.filling_bytes() } else { 0 };
+    let mut report =
+        add_entries(&backup, &to, &driver, &removed, distrusts_decisions, joined_bytes).await?;
     match filling {
         Some(filling) => {
             // The empty store lacks all that has happened since the backup.
@@ -220,6 +223,7 @@ async fn add_entries(
     driver: &Driver,
     removed: &[AuditEntry],
     distrusts_decisions: bool,
+    joined_bytes: usize,
 ) -> Result<Report, Failure> {
     // An entry's name is 64 hex digits: a key's identity, or a token's id padded with zeros.
     let subjects = removed.iter().filter_map(|entry| entry.subject.as_ref());
@@ -233,7 +237,7 @@ async fn add_entries(
         let conflicts = Conflicts { distrusts_decisions, ..Conflicts::default() };
         add_page(page, to, driver, conflicts, &mut report).await
     };
-    backup.read("Restoring", write).await?;
+    backup.read_joined("Restoring", joined_bytes, write).await?;
 
     to.take_counts(backup).await?;
     Ok(report)

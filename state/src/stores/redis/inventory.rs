@@ -42,10 +42,11 @@ impl Inventory for RedisStore {
             let Some(value) = script::decode_value(value)? else { continue };
             // Skip a Redis key that does not end in an entry's name.
             let Some(name) = keys::name(key) else { continue };
-            // A Redis key is built from a collection and a name. So build this name's key for each
-            // collection, until one matches.
-            let collection =
-                Collection::find(|collection| keys::entry(*collection, &name) == *key)?;
+            let collection_name = keys::collection_name(key);
+            let collection = Collection::find(|collection| {
+                collection_name == Some(collection.name().as_bytes())
+                    && keys::entry(*collection, &name) == *key
+            })?;
             entries.push(Entry { collection, name, value, kept: kept(expires_ms) });
         }
 

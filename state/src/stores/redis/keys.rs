@@ -64,6 +64,11 @@ pub(super) fn name(key: &[u8]) -> Option<Name> {
     key.last_chunk().copied().map(Name)
 }
 
+/// Extracts the name of an entry's collection from its Redis key.
+pub(super) fn collection_name(key: &[u8]) -> Option<&[u8]> {
+    key.split(|byte| *byte == b':').nth(2)
+}
+
 /// The `SCAN` pattern for the entries of one shard, or of all shards.
 pub(super) fn entries(shard: Option<usize>) -> String {
     // `???` matches every tag, because each has three characters.

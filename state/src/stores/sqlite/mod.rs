@@ -7,6 +7,7 @@
 //! is valid (`trust`). Then `background_check` looks for damage while the server serves.
 
 mod background_check;
+mod backup_file;
 mod damage;
 mod overwrites;
 mod rows;
@@ -24,6 +25,7 @@ use rusqlite::{Connection, OptionalExtension as _, Row, params};
 use tokio::sync::Mutex;
 
 use self::background_check::{BackgroundCheck, StepLock};
+pub use self::backup_file::BackupFile;
 use self::damage::Damage;
 use self::trust::Trust;
 use self::writer::{Job, Writer};
@@ -35,6 +37,10 @@ use crate::{
 /// A server checks a SQLite file of up to this size for damage before every start, because that
 /// takes less than a second.
 pub const ALWAYS_CHECKED_BYTES: u64 = 16 * 1024 * 1024;
+
+/// How many bytes a copy writes in one transaction. A commit writes each index page that it has
+/// changed, and the more entries it has, the more of them share such a page.
+const FILLING_BYTES: usize = 8 << 20;
 
 /// A store in one file, for servers on one machine.
 #[derive(Debug)]
@@ -104,6 +110,9 @@ impl SqliteStore {
     pub fn open_to_read(path: &Path) -> Result<Self, StoreError> {
         let write_connection = schema::open_to_read(path)?;
         let read_connection = schema::open_to_read(path)?;
+        // A thorough check looks up each entry in the indexes, in random order.
+        schema::use_large_cache(&read_connection, true)
+            .map_err(|error| Damage::new(path).explain(&error))?;
         Self::start(write_connection, read_connection, path, None)
     }
 
@@ -275,6 +284,10 @@ impl Inventory for SqliteStore {
         };
         let entries = rows.into_iter().map(|row| row.entry).collect::<Result<_, _>>()?;
         Ok((entries, next))
+    }
+
+    fn filling_bytes(&self) -> usize {
+        FILLING_BYTES
     }
 
     async fn verify(&self, thorough: bool) -> Result<(), StoreError> {

@@ -1,12 +1,16 @@
-//! The statements that change the table of entries. Each page that they touch goes to the disk, so
+//! The statements that change the tables. Each page that they touch goes to the disk, so
 //! they touch few.
 
+use latchkey_core::record::counter::{Counter, Counts};
 use rusqlite::{Connection, OptionalExtension as _, params};
 
 use super::value_at;
 use crate::{Collection, Entry, Kept, Name, Value, Version};
 
-/// The table of entries, within the writer's transaction.
+const INSERT: &str = "INSERT INTO entries VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
+const INSERT_IF_NEW: &str = "INSERT OR IGNORE INTO entries VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
+
+/// The tables of entries and of counts, within a transaction.
 pub(super) struct Rows<'a> {
     pub(super) connection: &'a Connection,
     /// Whether the file has pages of 512 bytes, as new files do, instead of 4,096.
@@ -44,32 +48,40 @@ impl Rows<'_> {
             .query_row([found.id], |row| value_at(row, 0))
     }
 
-    /// Writes `entry`, in place of its `present` row. The row keeps its id, because scans go by
+    /// Writes an entry, in place of its `present` row. The row keeps its id, because scans go by
     /// ids.
-    pub(super) fn put(&self, present: Option<FoundRow>, entry: &Entry) -> rusqlite::Result<()> {
-        let Some(row) = present else { return self.insert(None, entry) };
-        let version = entry.value.version.0.cast_signed();
-        let ends_at_us = end_us(entry.kept);
+    pub(super) fn put(
+        &self,
+        present: Option<FoundRow>,
+        collection: Collection,
+        name: Name,
+        value: &Value,
+        kept: Kept,
+    ) -> rusqlite::Result<()> {
+        let insert = |id| self.insert(INSERT, id, collection, name, value, kept).map(drop);
+        let Some(row) = present else { return insert(None) };
+        let version = value.version.0.cast_signed();
+        let ends_at_us = end_us(kept);
 
         if row.ends_at_us == ends_at_us {
             // Leave out `ends_at_us`: SQLite rewrites the index of each column that an update
             // names, even if its value stays.
             self.connection
                 .prepare_cached("UPDATE entries SET version = ?2, value = ?3 WHERE id = ?1")?
-                .execute(params![row.id, version, entry.value.bytes])?;
+                .execute(params![row.id, version, value.bytes])?;
         } else if self.has_small_pages && row.ends_at_us.is_none() {
             // Delete and reinsert the row. A running key's record fills a small page. The completed
             // record may need only 50 bytes of that page, because the rest goes to overflow pages.
             // SQLite merges pages after a deletion, but not after an update, which would leave this
             // page nearly empty.
             self.delete(row)?;
-            self.insert(Some(row.id), entry)?;
+            insert(Some(row.id))?;
         } else {
             self.connection
                 .prepare_cached(
                     "UPDATE entries SET version = ?2, ends_at_us = ?3, value = ?4 WHERE id = ?1",
                 )?
-                .execute(params![row.id, version, ends_at_us, entry.value.bytes])?;
+                .execute(params![row.id, version, ends_at_us, value.bytes])?;
         }
         Ok(())
     }
@@ -89,16 +101,36 @@ impl Rows<'_> {
             .execute(params![before_us, limit])
     }
 
-    /// Inserts a row for `entry`. Without an `id`, SQLite chooses the next row id.
-    fn insert(&self, id: Option<i64>, entry: &Entry) -> rusqlite::Result<()> {
+    /// Inserts `entry` unless its name is taken, and returns whether it did.
+    pub(super) fn insert_if_new(&self, entry: &Entry) -> rusqlite::Result<bool> {
         let Entry { collection, name, value, kept } = entry;
+        Ok(self.insert(INSERT_IF_NEW, None, *collection, *name, value, *kept)? == 1)
+    }
+
+    /// Runs an insert `statement`, and returns how many rows it has added. Without an `id`, SQLite
+    /// chooses the next row id.
+    fn insert(
+        &self,
+        statement: &str,
+        id: Option<i64>,
+        collection: Collection,
+        name: Name,
+        value: &Value,
+        kept: Kept,
+    ) -> rusqlite::Result<usize> {
         let version = value.version.0.cast_signed();
-        self.connection
-            .prepare_cached(
-                "INSERT INTO entries (id, collection, name, version, ends_at_us, value)
-                 VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
-            )?
-            .execute(params![id, *collection as u8, name.0, version, end_us(*kept), value.bytes])?;
+        let row = params![id, collection as u8, name.0, version, end_us(kept), value.bytes];
+        self.connection.prepare_cached(statement)?.execute(row)
+    }
+
+    /// Adds `counts` to the store's counters.
+    pub(super) fn add_counts(&self, counts: &Counts) -> rusqlite::Result<()> {
+        let add = "INSERT INTO counts VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET n = n + ?2";
+        for counter in Counter::ALL.into_iter().filter(|counter| counts.get(*counter) > 0) {
+            self.connection
+                .prepare_cached(add)?
+                .execute(params![counter.name(), counts.get(counter)])?;
+        }
         Ok(())
     }
 }

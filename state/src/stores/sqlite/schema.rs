@@ -39,6 +39,10 @@ pub(super) const PAGES_MAX: u64 = 0xffff_fffe;
 /// disk. SQLite's default of 1,000 would be reached after 50 payments.
 const LOG_PAGES: u64 = 4_000;
 
+/// SQLite's default size of a connection's cache, and the size for work that touches many pages.
+const CACHE_KIB: i32 = 2_000;
+const LARGE_CACHE_KIB: i32 = 32 * 1024;
+
 const PERMISSIONS_ADVICE: &str = "This user has to be able to write to the file and to its folder";
 
 /// `entries` is a rowid table, because its rows may hold a response each: a look-up walks the small
@@ -87,12 +91,7 @@ impl OpenFileError {
 /// version, unless it is empty.
 pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFileError> {
     let store_error = |error| explain(path, &error);
-    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-
-    // Put `./` before a relative path, because SQLite would read a name that begins with `file:` as
-    // a URI.
-    let connection =
-        Connection::open_with_flags(Path::new(".").join(path), flags).map_err(store_error)?;
+    let connection = connect(path).map_err(store_error)?;
     // SQLite silently opens a write-protected file as read-only.
     if connection.is_readonly("main").map_err(store_error)? {
         return Err(StoreError::Unfit(format!("it is read-only. {PERMISSIONS_ADVICE}")).into());
@@ -120,6 +119,34 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFil
 
     configure_writes(&connection, synchronous).map_err(store_error)?;
     Ok(connection)
+}
+
+fn connect(path: &Path) -> rusqlite::Result<Connection> {
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    // Put `./` before a relative path, because SQLite would read a name that begins with `file:` as
+    // a URI.
+    Connection::open_with_flags(Path::new(".").join(path), flags)
+}
+
+/// Begins a transaction in the empty file at `path`, and creates the schema in it. The commit
+/// flushes the file, but a crash before that leaves it unusable.
+pub(super) fn begin_without_journal(path: &Path) -> rusqlite::Result<Connection> {
+    let connection = connect(path)?;
+    connection.pragma_update(None, "page_size", PAGE_BYTES)?;
+    connection.pragma_update(None, "journal_mode", "off")?;
+    connection.pragma_update(None, "synchronous", "full")?;
+    use_large_cache(&connection, true)?;
+
+    connection.execute_batch("BEGIN")?;
+    create_tables(&connection)?;
+    Ok(connection)
+}
+
+/// Chooses the size of the connection's cache. The small size frees the large cache's memory.
+pub(super) fn use_large_cache(connection: &Connection, is_large: bool) -> rusqlite::Result<()> {
+    let kib = if is_large { LARGE_CACHE_KIB } else { CACHE_KIB };
+    // A positive number would count pages.
+    connection.pragma_update(None, "cache_size", -kib)
 }
 
 fn configure_writes(connection: &Connection, synchronous: &str) -> rusqlite::Result<()> {
@@ -207,11 +234,15 @@ pub(super) fn create(connection: &mut Connection, path: &Path) -> Result<(), Ope
         return Ok(());
     }
 
-    transaction.execute_batch(SCHEMA).map_err(store_error)?;
-    transaction.pragma_update(None, "application_id", APPLICATION_ID).map_err(store_error)?;
-    transaction.pragma_update(None, "user_version", SCHEMA_VERSION).map_err(store_error)?;
+    create_tables(&transaction).map_err(store_error)?;
     transaction.commit().map_err(store_error)?;
     Ok(())
+}
+
+fn create_tables(connection: &Connection) -> rusqlite::Result<()> {
+    connection.execute_batch(SCHEMA)?;
+    connection.pragma_update(None, "application_id", APPLICATION_ID)?;
+    connection.pragma_update(None, "user_version", SCHEMA_VERSION)
 }
 
 /// Whether the file has no schema. Fails if its schema is not Latchkey's.

@@ -7,19 +7,19 @@
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use latchkey_core::record::counter::{Counter, Counts};
+use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
-use rusqlite::{Connection, Transaction, TransactionBehavior, params};
+use rusqlite::{Connection, TransactionBehavior};
 use tokio::sync::{mpsc, oneshot};
 
 use super::background_check::StepLock;
 use super::damage::Damage;
 use super::overwrites::OverwriteDetector;
 use super::rows::Rows;
-use super::schema::{Truncation, has_small_pages, keep_log, truncate_log};
+use super::schema::{Truncation, has_small_pages, keep_log, truncate_log, use_large_cache};
 use crate::stores::KEPT_LONGER_US;
 use crate::stores::clock::wall_time;
-use crate::{Addition, Answers, Change, Collection, Entry, StoreError, SwapResult, Swapped, Write};
+use crate::{Addition, Answers, Change, Collection, StoreError, SwapResult, Swapped, Write};
 
 /// The capacity of the job queue. A full queue applies backpressure to senders.
 const QUEUE_JOBS_MAX: usize = 1024;
@@ -27,6 +27,10 @@ const QUEUE_JOBS_MAX: usize = 1024;
 /// The most jobs in one transaction: enough for all that queue up during one fsync, and few enough
 /// to keep the WAL small.
 const TRANSACTION_JOBS_MAX: usize = 128;
+
+/// A transaction that writes more gets a large cache. Otherwise SQLite would write pages to the WAL
+/// early, and again after each further change.
+const LARGE_TRANSACTION_BYTES: usize = 1 << 20;
 
 /// How long a reader may block the WAL checkpoint before the server warns.
 const READER_WARNING_DELAY: Duration = Duration::from_secs(8);
@@ -70,6 +74,7 @@ pub(super) struct Writer {
 struct WriterThread {
     connection: Connection,
     has_small_pages: bool,
+    has_large_cache: bool,
     damage: Damage,
     /// Notices if another program, such as `cp`, writes over the file.
     overwrites: OverwriteDetector,
@@ -94,6 +99,7 @@ impl Writer {
         let state = WriterThread {
             connection,
             has_small_pages,
+            has_large_cache: false,
             damage,
             overwrites,
             step_lock,
@@ -189,6 +195,12 @@ impl WriterThread {
 
     /// Runs `jobs` in one transaction, and commits it.
     fn commit(&mut self, jobs: &mut [Job]) -> rusqlite::Result<Vec<JobResult>> {
+        let is_large = jobs.iter().map(Job::bytes).sum::<usize>() > LARGE_TRANSACTION_BYTES;
+        if is_large != self.has_large_cache {
+            use_large_cache(&self.connection, is_large)?;
+            self.has_large_cache = is_large;
+        }
+
         // Take the write lock up front, so that no other server can write between our reads and our
         // writes.
         let transaction =
@@ -202,7 +214,7 @@ impl WriterThread {
             results.push(job.run(&rows, now, &mut counts)?);
         }
 
-        add_counts(&transaction, &counts)?;
+        rows.add_counts(&counts)?;
         transaction.commit()?;
         Ok(results)
     }
@@ -257,6 +269,13 @@ fn send_replies(jobs: Vec<Job>, results: Vec<JobResult>) {
 // === impl Job ===
 
 impl Job {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Swap { writes, .. } => writes.iter().map(Write::bytes).sum(),
+            Self::DropExpired { .. } => 0,
+        }
+    }
+
     fn run(
         &mut self,
         rows: &Rows<'_>,
@@ -320,7 +339,7 @@ fn swap(
 
     match change {
         Change::Nothing | Change::Read => {}
-        Change::Put(value, kept) => rows.put(present, &Entry { collection, name, value, kept })?,
+        Change::Put(value, kept) => rows.put(present, collection, name, &value, kept)?,
         Change::Delete => {
             if let Some(row) = present {
                 rows.delete(row)?;
@@ -329,16 +348,4 @@ fn swap(
     }
     counts.add_all(&increments);
     Ok(Swapped::Done)
-}
-
-/// Adds the counter increments of a transaction's writes to the table `counts`.
-fn add_counts(transaction: &Transaction<'_>, counts: &Counts) -> rusqlite::Result<()> {
-    for counter in Counter::ALL.into_iter().filter(|counter| counts.get(*counter) > 0) {
-        transaction
-            .prepare_cached(
-                "INSERT INTO counts VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET n = n + ?2",
-            )?
-            .execute(params![counter.name(), counts.get(counter)])?;
-    }
-    Ok(())
 }
