@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::stores::memory::MemoryStore;
 use crate::{
-    Addition, Answers, Change, Collection, Driver, Name, Space, Store, StoreClock, StoreError,
-    SwapResult, Value, Write,
+    Addition, Answers, Change, Collection, Driver, Dropped, Name, Space, Store, StoreClock,
+    StoreError, SwapResult, Value, Write,
 };
 use async_trait::async_trait;
 use latchkey_core::record::counter::Counts;
@@ -243,7 +243,7 @@ impl Store for Faulty {
         self.ensure_up().map(|()| Space::default())
     }
 
-    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+    async fn drop_expired(&self, limit: usize) -> Result<Dropped, StoreError> {
         self.ensure_up()?;
         self.store.drop_expired(limit).await
     }

@@ -58,6 +58,6 @@ pub use open::open;
 pub use stores::clock::StoreClock;
 pub use stores::url::StoreUrl;
 pub use stores::{
-    Addition, Answers, Change, Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space,
-    SpaceLimit, Store, StoreError, SwapResult, Swapped, Value, Version, Write,
+    Addition, Answers, Change, Collection, Cursor, Dropped, Entry, Inventory, Kept, Name, Page,
+    Purpose, Space, SpaceLimit, Store, StoreError, SwapResult, Swapped, Value, Version, Write,
 };

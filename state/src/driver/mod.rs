@@ -52,6 +52,7 @@ use latchkey_core::transition::Safeguard;
 
 use crate::bookkeeping::Bookkeeping;
 use crate::clocks::{Clocks, Moment};
+use crate::stores::Risks;
 use crate::tables::side_data::{SideData, busy};
 use crate::{Collection, Name, Store, StoreClock, StoreError, SwapResult, Write};
 
@@ -84,6 +85,8 @@ pub struct Driver {
     bookkeeping: Bookkeeping,
     /// Whether the store is known to take new entries.
     space_proof: SpaceProof,
+    /// The sweeps that keep failing.
+    failing_sweeps: Risks,
     /// The safeguard to turn off. `None`, except in a test that shows why the safeguard is needed.
     without: Option<Safeguard>,
 }
@@ -104,6 +107,7 @@ impl Driver {
             recent: RecentWrites::default(),
             stamps: Stamps::default(),
             space_proof: SpaceProof::default(),
+            failing_sweeps: Risks::default(),
             without: None,
         }
     }

@@ -70,7 +70,15 @@ impl Driver {
     /// Why the store may lose keys, or may soon be out of reach. The worst comes first.
     #[must_use]
     pub fn store_risks(&self) -> Vec<StoreRisk> {
-        self.store.risks()
+        let mut risks = [self.store.risks(), self.failing_sweeps.list()].concat();
+        risks.sort();
+        risks
+    }
+
+    /// Remembers the `error` with which the sweep of this `name` keeps failing, or that it works.
+    pub fn note_sweep(&self, name: &str, error: Option<&str>) {
+        let risk = error.map(|error| StoreRisk::SweepFails(error.to_owned()));
+        self.failing_sweeps.set(name, Vec::from_iter(risk));
     }
 
     /// Makes the next [probe](Self::probe) write to the store, even if the store seems healthy.

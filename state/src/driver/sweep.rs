@@ -10,10 +10,11 @@
 use latchkey_core::retention::Waiting;
 use latchkey_core::transition;
 
-use super::waiting::{DecodedRecord, collection_of};
-use super::{Driver, last_of_full_page};
+use super::Driver;
+use super::waiting::{DecodedRecord, Pointer, collection_of};
 use crate::expiries::Expiry;
-use crate::{Change, Collection, Name, StoreError, Swapped, Value, Write};
+use crate::stores::Step;
+use crate::{Change, Collection, Dropped, Name, StoreError, Swapped, Value, Write};
 
 /// With less than `1 / LOW_SPACE_DIVISOR` of its capacity free, a store drops expired entries even
 /// while its clock is distrusted.
@@ -34,7 +35,7 @@ pub struct Swept {
 // === impl Driver ===
 
 impl Driver {
-    /// Drops up to `limit` expired entries, such as completed keys, and returns how many.
+    /// Drops up to `limit` expired entries, such as completed keys, or fewer if they are large.
     ///
     /// While the store's clock is distrusted after a large jump they stay, because keys that
     /// operators resolved are among them. Only a store that is nearly full still drops them, since
@@ -42,12 +43,12 @@ impl Driver {
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn drop_finished(&self, limit: usize) -> Result<usize, StoreError> {
+    pub async fn drop_finished(&self, limit: usize) -> Result<Dropped, StoreError> {
         // Read the store's clock first: the store deletes by it, and it may have jumped since the
         // last answer.
         self.ping().await?;
         if self.moment().is_clock_in_doubt && !self.is_nearly_full().await? {
-            return Ok(0);
+            return Ok(Dropped::default());
         }
 
         self.store.drop_expired(limit).await
@@ -59,14 +60,15 @@ impl Driver {
     }
 
     /// Reads up to `limit` records after `after` from the store's list of unfinished keys, and
-    /// drops the expired ones. If the page is full, it also moves the records that wait for a retry
-    /// out of that list.
+    /// drops the expired ones. If they fill a step, by their number or their size, it also moves the
+    /// records that wait for a retry out of that list.
     ///
     /// # Errors
     /// If the store cannot be reached.
     pub async fn sweep(&self, after: Option<Name>, limit: usize) -> Result<Swept, StoreError> {
-        let listed = self.store.list(Collection::Records, after, limit).await?;
-        let next = last_of_full_page(&listed, limit).map(|(name, _)| *name);
+        let list = |after, limit| self.store.list(Collection::Records, after, limit);
+        let measure = |(name, value): &(Name, Value)| (*name, value.bytes.len());
+        let (listed, next) = read_step(after, limit, list, measure).await?;
         let mut records: Vec<_> = listed.into_iter().filter_map(DecodedRecord::read).collect();
 
         // Before any record goes, list the sessions whose last request has no known end.
@@ -92,8 +94,9 @@ impl Driver {
         after: Option<Name>,
         limit: usize,
     ) -> Result<Swept, StoreError> {
-        let pointers = self.pointers(kind, after, limit).await?;
-        let next = last_of_full_page(&pointers, limit).map(|last| last.name);
+        let list = |after, limit| self.pointers(kind, after, limit);
+        let measure = |pointer: &Pointer| (pointer.name, pointer.target_bytes);
+        let (pointers, next) = read_step(after, limit, list, measure).await?;
 
         let mut records = Vec::new();
         let mut stale = Vec::new();
@@ -164,4 +167,30 @@ impl Driver {
         }
         Ok(deleted)
     }
+}
+
+/// Reads one [`Step`] of up to `limit` items with `list`, and returns them with the cursor of the
+/// next step, if any. `measure` returns an item's name and size. Unfinished keys can be large too:
+/// a session keeps its last responses.
+async fn read_step<T, Page: Future<Output = Result<Vec<T>, StoreError>>>(
+    mut after: Option<Name>,
+    limit: usize,
+    list: impl Fn(Option<Name>, usize) -> Page,
+    measure: impl Fn(&T) -> (Name, usize),
+) -> Result<(Vec<T>, Option<Name>), StoreError> {
+    let mut step = Step::new(limit);
+    let mut items = Vec::new();
+    while !step.is_full() {
+        let wanted = step.entries_to_read();
+        let page = list(after, wanted).await?;
+        let is_last_page = page.len() < wanted;
+
+        step.add(page.len(), page.iter().map(|item| measure(item).1).sum());
+        items.extend(page);
+        after = items.last().map(|item| measure(item).0);
+        if is_last_page {
+            return Ok((items, None));
+        }
+    }
+    Ok((items, after))
 }

@@ -46,6 +46,8 @@ pub(super) struct Pointer {
     /// The key's record. `None` if the key no longer waits for a retry, or its kind of [`Waiting`]
     /// has changed.
     pub(super) target: Option<DecodedRecord>,
+    /// The size of the key's record, also if the key no longer waits.
+    pub(super) target_bytes: usize,
 }
 
 impl DecodedRecord {
@@ -174,8 +176,10 @@ impl Driver {
 
         let names = listed.iter().map(|(name, _)| *name).collect();
         let mut targets = HashMap::new();
-        for entry in self.store.look_up(Collection::Records, names).await? {
-            if let Some(decoded) = DecodedRecord::read(entry)
+        let mut sizes = HashMap::new();
+        for (name, value) in self.store.look_up(Collection::Records, names).await? {
+            sizes.insert(name, value.bytes.len());
+            if let Some(decoded) = DecodedRecord::read((name, value))
                 && decoded.record.waiting() == Some(kind)
             {
                 targets.insert(decoded.name, decoded);
@@ -186,6 +190,7 @@ impl Driver {
             name,
             value,
             target: targets.remove(&name),
+            target_bytes: sizes.get(&name).copied().unwrap_or(0),
         });
         Ok(pointers.collect())
     }

@@ -24,7 +24,7 @@ use crate::StoreError;
 use crate::tables::dropped::Dropped;
 use crate::tables::side_data::SideData;
 use crate::tables::write_buffer::WriteBuffer;
-use entries::{Entries, IndexEntry, Item, Partition};
+use entries::{CHUNK, Entries, IndexEntry, Item, Partition};
 
 pub use find::Indexed;
 pub use successes::PastSuccess;
@@ -137,8 +137,7 @@ impl SearchIndex {
     /// partitions.
     async fn sort_entries(&self) -> Result<(), StoreError> {
         loop {
-            let start = Partition::UNSORTED.start(StoreTime(0));
-            let mut unsorted = self.entries.list(start, SORTED_AT_ONCE).await?;
+            let mut unsorted = self.oldest_unsorted().await?;
             // Leave entries with an unknown format to a newer server.
             unsorted.retain(IndexEntry::has_known_format);
 
@@ -150,6 +149,21 @@ impl SearchIndex {
                 return Ok(());
             }
         }
+    }
+
+    /// The first [`SORTED_AT_ONCE`] unsorted entries. Together they can have 10 MB, so this reads
+    /// them in chunks.
+    async fn oldest_unsorted(&self) -> Result<Vec<IndexEntry>, StoreError> {
+        let mut unsorted = Vec::new();
+        let mut after = Partition::UNSORTED.start(StoreTime(0));
+        while unsorted.len() < SORTED_AT_ONCE {
+            let chunk = self.entries.list(after, CHUNK).await?;
+            let last_of_full_chunk = chunk.get(CHUNK - 1).map(|entry| entry.name);
+            unsorted.extend(chunk);
+            let Some(last) = last_of_full_chunk else { break };
+            after = last;
+        }
+        Ok(unsorted)
     }
 
     /// Deletes the expired index entries in the unsorted partition, and in the sorted partitions

@@ -8,10 +8,10 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
-use super::KEPT_LONGER_US;
+use super::{KEPT_LONGER_US, Step};
 use crate::{
-    Addition, Answers, Change, Collection, Kept, Name, Store, StoreClock, StoreError, SwapResult,
-    Swapped, Value, Write,
+    Addition, Answers, Change, Collection, Dropped, Kept, Name, Store, StoreClock, StoreError,
+    SwapResult, Swapped, Value, Write,
 };
 
 /// A store in memory.
@@ -43,7 +43,7 @@ impl MemoryStore {
 
 impl Inner {
     fn swap(&mut self, collection: Collection, write: Write, now: StoreTime) -> Swapped {
-        let Write { name, expected, change, void_after, counts } = write;
+        let Write { name, expected, change, void_after, counts, .. } = write;
         if now > void_after {
             return Swapped::Void;
         }
@@ -127,21 +127,19 @@ impl Store for MemoryStore {
         Ok(self.inner.lock().counts)
     }
 
-    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+    async fn drop_expired(&self, limit: usize) -> Result<Dropped, StoreError> {
         let now = self.clock.now();
         let mut inner = self.inner.lock();
 
-        let expired: Vec<_> = inner
-            .entries
-            .iter()
-            .filter(|(_, (_, kept))| may_be_dropped(*kept, now))
-            .take(limit)
-            .map(|(key, _)| *key)
-            .collect();
-        for key in &expired {
-            inner.entries.remove(key);
-        }
-        Ok(expired.len())
+        let mut step = Step::new(limit);
+        inner.entries.retain(|_, (value, kept)| {
+            let is_dropped = !step.is_full() && may_be_dropped(*kept, now);
+            if is_dropped {
+                step.add(1, value.bytes.len());
+            }
+            !is_dropped
+        });
+        Ok(step.dropped())
     }
 }
 

@@ -22,6 +22,7 @@ pub mod postgres;
 pub mod redis;
 mod risks;
 pub mod sqlite;
+mod step;
 pub mod tls;
 #[cfg(feature = "remote")]
 mod tls_client;
@@ -39,7 +40,10 @@ pub use crate::collections::Collection;
 use network::TimeLimit;
 
 pub use error::StoreError;
+pub(crate) use risks::Risks;
 pub use risks::StoreRisk;
+pub(crate) use step::Step;
+pub use step::{Dropped, STEP_BYTES};
 
 /// How long an entry stays after its expiry time, in µs. This margin exceeds the clock skew between
 /// servers.
@@ -122,14 +126,14 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// If the store cannot be reached.
     async fn counts(&self) -> Result<Counts, StoreError>;
 
-    /// Drops up to `limit` expired entries, and returns how many. A store that expires entries on
-    /// its own keeps this default implementation.
+    /// Drops up to `limit` expired entries, and stops early after [`STEP_BYTES`]. A store that
+    /// expires entries on its own keeps this default implementation.
     ///
     /// # Errors
     /// If the store cannot be reached.
-    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+    async fn drop_expired(&self, limit: usize) -> Result<Dropped, StoreError> {
         let _ = limit;
-        Ok(0)
+        Ok(Dropped::default())
     }
 
     /// How much disk or memory the store uses, and how much is left.
@@ -165,8 +169,8 @@ pub trait Store: Debug + Send + Sync + 'static {
 /// Full scans and integrity checks of a store, for administrators. Claims need none of this.
 #[async_trait]
 pub trait Inventory: Store {
-    /// About `limit` entries of any collection, and where the next page begins. An entry that
-    /// exists all the time is on at least one page.
+    /// About `limit` entries of any collection, and where the next page begins. A page ends early
+    /// after [`STEP_BYTES`]. An entry that exists all the time is on at least one page.
     ///
     /// # Errors
     /// If the store cannot be reached, or an entry is unreadable.
@@ -229,6 +233,8 @@ pub struct Cursor {
     pub(crate) number: u64,
     /// In Postgres, the name of the last entry.
     pub(crate) name: Vec<u8>,
+    /// In Redis, the keys that `SCAN` has returned, and that did not fit into the last page.
+    pub(crate) unread: Vec<Vec<u8>>,
 }
 
 /// An entry, with all that is needed to copy it to another store.
@@ -276,6 +282,22 @@ pub struct Write {
     pub void_after: StoreTime,
     /// The counter increments to apply if the write succeeds.
     pub counts: Counts,
+    /// Decides whether a store that is nearly full takes the write.
+    pub purpose: Purpose,
+}
+
+/// What a write is for. A store that is nearly full may refuse claims first, and then other new
+/// entries, so that the results of running requests still fit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The write lets a request run.
+    Claim,
+    /// The write changes the record of a request that keeps running.
+    Renewal,
+    /// The write stores the response of a request that has run.
+    Response,
+    /// Any other write.
+    Other,
 }
 
 /// What a conditional write does to a store entry.
@@ -507,6 +529,7 @@ impl Write {
             change: Change::Nothing,
             void_after: NO_DEADLINE,
             counts: Counts::default(),
+            purpose: Purpose::Other,
         }
     }
 }

@@ -19,6 +19,8 @@ pub enum StoreRisk {
     /// New connections fail with this error, as after a change of the password. Old connections may
     /// still work.
     CannotReconnect(String),
+    /// A sweep keeps failing with this error, so expired entries stay until the store is full.
+    SweepFails(String),
     /// A single Redis has neither an append-only file nor a replica.
     MemoryOnly,
     /// Redis has no append-only file.

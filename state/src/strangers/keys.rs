@@ -31,9 +31,11 @@ enum Eviction<'a> {
 }
 
 impl Strangers {
-    /// Deletes the record of each of `keys`, unless it has changed since it was queued.
-    pub(super) async fn drop_keys(&self, keys: &[&DequeuedItem]) -> Result<(), StoreError> {
-        let records = self.read_records(keys.iter().map(|key| key.name).collect()).await?;
+    /// Deletes the record of each of `keys`, unless it has changed since it was queued. Returns
+    /// the size of the records that it has read.
+    pub(super) async fn drop_keys(&self, keys: &[&DequeuedItem]) -> Result<usize, StoreError> {
+        let names = keys.iter().map(|key| key.name).collect();
+        let (records, bytes) = self.read_and_measure(names).await?;
 
         let mut evicting = Vec::new();
         let mut deletions = Vec::new();
@@ -52,7 +54,7 @@ impl Strangers {
 
         let answers = self.swap_records(deletions).await;
 
-        let mut result = Ok(());
+        let mut result = Ok(bytes);
         for ((key, record), answer) in evicting.into_iter().zip(answers) {
             match answer {
                 Ok(SwapResult { result: Swapped::Done, now }) => {

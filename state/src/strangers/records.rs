@@ -16,19 +16,28 @@ impl Strangers {
         &self,
         names: BTreeSet<Name>,
     ) -> Result<BTreeMap<Name, VersionedRecord>, StoreError> {
+        Ok(self.read_and_measure(names).await?.0)
+    }
+
+    /// Like [`Self::read_records`], and also returns the size of all values that it has read.
+    pub(super) async fn read_and_measure(
+        &self,
+        names: BTreeSet<Name>,
+    ) -> Result<(BTreeMap<Name, VersionedRecord>, usize), StoreError> {
         // A check changes nothing. It expects no entry, so an existing one comes back as `Changed`.
         let checks = names.iter().map(|name| Write::check(*name, None)).collect();
         let answers = self.swap_records(checks).await;
 
         let mut records = BTreeMap::new();
+        let mut bytes = 0;
         for (name, answer) in names.into_iter().zip(answers) {
-            if let Swapped::Changed(Some(value)) = answer?.result
-                && let Some(record) = VersionedRecord::read(&name, &value)
-            {
+            let Swapped::Changed(Some(value)) = answer?.result else { continue };
+            bytes += value.bytes.len();
+            if let Some(record) = VersionedRecord::read(&name, &value) {
                 records.insert(name, record);
             }
         }
-        Ok(records)
+        Ok((records, bytes))
     }
 
     pub(super) async fn swap_records(

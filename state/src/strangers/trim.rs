@@ -11,6 +11,7 @@ use super::Strangers;
 use super::full::Outdated;
 use super::queue::{Item, QueueId, StoredBatch};
 use super::records::{STEP_ITEMS, name_from};
+use crate::stores::Step;
 use crate::{Name, StoreError};
 
 /// How many requests to the store run at once. Eviction must keep up with the new keys of many
@@ -131,20 +132,34 @@ impl Strangers {
     /// Runs [`Self::drop_items`] for all of `items`, several steps at once.
     async fn drop_in_steps(&self, items: &[DequeuedItem]) -> Result<Vec<DequeuedItem>, StoreError> {
         let mut needed_placeholders = Vec::new();
-        for group in items.chunks(STEP_ITEMS * STEPS_AT_ONCE) {
-            let steps: Vec<_> =
-                group.chunks(STEP_ITEMS).map(|step| self.drop_items(step)).collect();
-            needed_placeholders.extend(try_join_all(steps).await?.into_iter().flatten());
+        let mut step = Step::new(STEP_ITEMS * STEPS_AT_ONCE);
+        let mut rest = items;
+        while !rest.is_empty() {
+            let (group, later) = rest.split_at(step.entries_to_read().min(rest.len()));
+            rest = later;
+
+            let requests: Vec<_> =
+                group.chunks(STEP_ITEMS).map(|chunk| self.drop_items(chunk)).collect();
+            let mut bytes = 0;
+            for (placeholders, record_bytes) in try_join_all(requests).await? {
+                needed_placeholders.extend(placeholders);
+                bytes += record_bytes;
+            }
+            step.add(group.len(), bytes);
+            step = step.next();
         }
         Ok(needed_placeholders)
     }
 
-    /// Evicts the records and key pointers in `step`. Returns the pointers that their keys still
-    /// need.
-    async fn drop_items(&self, step: &[DequeuedItem]) -> Result<Vec<DequeuedItem>, StoreError> {
+    /// Evicts the records and key pointers in `items`. Returns the pointers that their keys still
+    /// need, and the size of the records.
+    async fn drop_items(
+        &self,
+        items: &[DequeuedItem],
+    ) -> Result<(Vec<DequeuedItem>, usize), StoreError> {
         let (keys, placeholders): (Vec<_>, Vec<_>) =
-            step.iter().partition(|dequeued| dequeued.item.is_record());
-        self.drop_keys(&keys).await?;
-        self.drop_placeholders(&placeholders).await
+            items.iter().partition(|dequeued| dequeued.item.is_record());
+        let record_bytes = self.drop_keys(&keys).await?;
+        Ok((self.drop_placeholders(&placeholders).await?, record_bytes))
     }
 }

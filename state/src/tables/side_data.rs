@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use latchkey_core::network::WRITE_LIVES_US;
-use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
@@ -340,7 +339,7 @@ impl Text {
             Self::Delete => Change::Delete,
         };
         let void_after = now.plus(WRITE_LIVES_US);
-        Write { name, expected: None, change, void_after, counts: Counts::default() }
+        Write { change, void_after, ..Write::check(name, None) }
     }
 }
 

@@ -130,7 +130,7 @@ async fn the_store_drops_no_retryable_key_with_an_unknown_outcome_before_its_exp
     let world = crowded_world().await;
     sweep(&world).await;
     world.pass(TTL_US + 600 * SECOND_US).await;
-    assert!(world.driver().drop_finished(10_000).await.unwrap() > REJECTED.len() - STEP);
+    assert!(world.driver().drop_finished(10_000).await.unwrap().entries > REJECTED.len() - STEP);
     sweep(&world).await;
     let undecided = STUCK.len() + UNKNOWN.len();
     assert_eq!(world.counts().await.expired_unresolved, undecided as u64);

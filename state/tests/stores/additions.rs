@@ -62,7 +62,7 @@ pub(crate) async fn an_extra_entry_is_created_only_if_its_write_succeeds_and_its
     assert_eq!(added, [true, false, false, false, false, true]);
     assert_eq!(store.counts().await, Ok(counts));
 
-    while store.drop_expired(1).await.unwrap() > 0 {}
+    while store.drop_expired(1).await.unwrap().has_more {}
     assert_eq!(stored(&*store, near(10)).await, Some(additions[0].value.clone()));
     for missing in [11, 12, 15] {
         assert_eq!(stored(&*store, near(missing)).await, None, "{missing}");

@@ -145,5 +145,5 @@ fn write(step: &Step, known: &[Option<Version>]) -> Write {
         counts.add(Counter::ALL[counter], 1);
     }
     let void_after = if late { StoreTime(1) } else { EVER };
-    Write { name: name(n), expected, change, void_after, counts }
+    Write { change, void_after, counts, ..Write::check(name(n), expected) }
 }

@@ -6,6 +6,7 @@ mod cost;
 mod duplicates;
 mod histories;
 mod races;
+mod steps;
 mod support;
 mod swaps;
 mod tables;
@@ -67,6 +68,7 @@ mod memory {
 
 mod sqlite {
     mod file;
+    mod full_disk;
     mod size;
     mod starts;
 

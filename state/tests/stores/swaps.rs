@@ -196,7 +196,7 @@ pub(crate) async fn entries_are_dropped_after_their_expiry_and_not_before(fixtur
     for (n, kept) in (0..).zip(kept) {
         swap(&*store, put(n, None, &value("1"), kept)).await;
     }
-    while store.drop_expired(1).await.unwrap() > 0 {}
+    while store.drop_expired(1).await.unwrap().has_more {}
     let mut left = Vec::new();
     for n in 0..4 {
         left.push(get(&*store, n).await.is_some());

@@ -207,6 +207,13 @@ impl Facts {
                 "Check the store's password, certificate and address. Requests fail when the \
                  present connections end.",
             ),
+            StoreRisk::SweepFails(error) => (
+                format!(
+                    "This server cannot delete expired entries, so the store fills up: {error}"
+                ),
+                "If the store's disk is full, free or add 100 MB. Otherwise look for `sweep_` in \
+                 the server's log, and check that the store's user may delete.",
+            ),
             StoreRisk::MemoryOnly | StoreRisk::NoAppendOnlyFile => {
                 ("Redis has no append-only file, so a crash can lose keys".to_owned(), "")
             }

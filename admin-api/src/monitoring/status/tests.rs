@@ -268,6 +268,7 @@ fn a_store_that_may_lose_keys_needs_a_person_unless_operators_may_have_chosen_th
         (StoreRisk::Evicts("volatile-lru".to_owned()), true),
         (StoreRisk::UnknownPolicy, true),
         (StoreRisk::CannotReconnect("wrong password".to_owned()), true),
+        (StoreRisk::SweepFails("disk is full".to_owned()), true),
         (StoreRisk::NoAppendOnlyFile, false),
         (StoreRisk::AsynchronousStandby, false),
         (StoreRisk::NoFsync, false),

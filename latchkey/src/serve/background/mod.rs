@@ -37,6 +37,7 @@ use latchkey_state::statistics::FLUSH_INTERVAL;
 use runner::Period::{After, Every};
 use runner::Runtime::{Admin, State};
 use runner::{Row, row};
+use sweep::reported::Reported;
 
 pub(super) use context::Context;
 pub(super) use runner::{ErrorKind, TaskStatus, TaskStatuses, start};
@@ -64,11 +65,11 @@ pub(super) const TASKS: &[Row] = &[
     row::<setup::DescribeServer>("setup", Every(seconds(RENEWED_EVERY_S)), Admin),
     row::<revoked_tokens::RememberRevokedTokens>("revoked_tokens", Every(seconds(2)), Admin),
     // What has expired, or exceeds a limit.
-    row::<sweep::finished_keys::SweepFinishedKeys>("sweep_finished_keys", After(SWEEP_INTERVAL), Admin),
-    row::<sweep::open_keys::SweepOpenKeys>("sweep_open_keys", After(SWEEP_INTERVAL), Admin),
-    row::<sweep::waiting_keys::SweepWaitingKeys>("sweep_waiting_keys", After(SWEEP_INTERVAL), Admin),
-    row::<sweep::side_data::SweepSideData>("sweep_side_data", After(SWEEP_INTERVAL), Admin),
-    row::<sweep::audit_log::SweepAuditLog>("sweep_audit_log", After(SWEEP_INTERVAL), Admin),
+    row::<Reported<sweep::finished_keys::SweepFinishedKeys>>("sweep_finished_keys", After(SWEEP_INTERVAL), Admin),
+    row::<Reported<sweep::open_keys::SweepOpenKeys>>("sweep_open_keys", After(SWEEP_INTERVAL), Admin),
+    row::<Reported<sweep::waiting_keys::SweepWaitingKeys>>("sweep_waiting_keys", After(SWEEP_INTERVAL), Admin),
+    row::<Reported<sweep::side_data::SweepSideData>>("sweep_side_data", After(SWEEP_INTERVAL), Admin),
+    row::<Reported<sweep::audit_log::SweepAuditLog>>("sweep_audit_log", After(SWEEP_INTERVAL), Admin),
     row::<sweep::clock_doubt::LogClockDoubt>("clock_doubt", After(SWEEP_INTERVAL), Admin),
     row::<trim_strangers::TrimStrangers>("trim_strangers", Every(seconds(1)), Admin),
     // The work of the admin plane.

@@ -9,6 +9,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::{Endpoint, Tokens};
 use latchkey_state::faulty::Faulty;
+use latchkey_state::stores::StoreRisk;
 use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{
     Change, Collection, Driver, Kept, Name, Store as _, StoreClock, Value, Write,
@@ -142,7 +143,7 @@ async fn a_sweep_continues_until_it_is_done_and_repeats() {
     let (store, driver) = start_store().await;
     let left = async || {
         // Dropping them all says how many there were.
-        store.store.drop_expired(usize::MAX).await.unwrap()
+        store.store.drop_expired(usize::MAX).await.unwrap().entries
     };
     put_expired(&store, 1_700).await;
     let _running = start_tasks(&context(&driver), "sweep_");
@@ -180,7 +181,25 @@ async fn a_sweep_deletes_finished_keys_while_lists_fail() {
     put_expired(&store, 1_700).await;
     let _running = start_tasks(&context(&driver), "sweep_");
     tokio::time::sleep(SWEEP_INTERVAL / 2).await;
-    assert_eq!(store.store.drop_expired(usize::MAX).await.unwrap(), 0);
+    assert_eq!(store.store.drop_expired(usize::MAX).await.unwrap().entries, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sweep_that_keeps_failing_is_a_risk_until_it_works_but_an_outage_is_not() {
+    let (store, driver) = start_store().await;
+    let context = context(&driver);
+    let _running = (start_tasks(&context, "sweep_"), start_tasks(&context, "ping"));
+    let risks_after_some_runs = async || {
+        tokio::time::sleep(SWEEP_INTERVAL * 3).await;
+        driver.store_risks()
+    };
+
+    store.fails_lists.store(true, Ordering::SeqCst);
+    assert!(matches!(risks_after_some_runs().await[..], [StoreRisk::SweepFails(_), ..]));
+    store.fails_lists.store(false, Ordering::SeqCst);
+    assert_eq!(risks_after_some_runs().await, []);
+    store.fail(0, usize::MAX);
+    assert_eq!(risks_after_some_runs().await, []);
 }
 
 #[tokio::test(start_paused = true)]

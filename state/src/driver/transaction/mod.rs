@@ -38,7 +38,7 @@ use crate::formats::records::{self, VersionedRecord};
 use crate::incidents::Incident;
 use crate::incidents::duplicates::Duplicate;
 use crate::tables::side_data::busy;
-use crate::{Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
+use crate::{Change, Name, Purpose, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// The operations of a batch on one key. The key's record is written once for all of them.
 pub(super) struct Transaction<'o> {
@@ -191,9 +191,10 @@ impl<'o> Transaction<'o> {
         match swap::next(has_changed, certainty, &moment.into()) {
             Next::Write => {
                 let is_new_key = expected.is_none();
+                let purpose = self.purpose(record.as_ref());
                 let change = self.prepare_change(record, is_new_key, expiry, &driver.bookkeeping);
                 let void_after = self.void_after(moment);
-                Some(Write { name: self.name, expected, change, void_after, counts })
+                Some(Write { name: self.name, expected, change, void_after, counts, purpose })
             }
             // Nothing changes, but the replies rest on a guess that the store must confirm.
             Next::Confirm => {
@@ -269,6 +270,28 @@ impl<'o> Transaction<'o> {
         bookkeeping.before_record_is_written(self.name, version, &record, &mut self.updates);
         let kept = records::kept(&record);
         Change::Put(Value { version, bytes: encode_record(record) }, kept)
+    }
+
+    /// Why the key's new `record` is written. The write is a claim only if it has nothing else,
+    /// because a store that is nearly full refuses a claim.
+    fn purpose(&self, record: Option<&Record>) -> Purpose {
+        let has_response = self.operations.iter().any(|batched| {
+            let event = &batched.operation.event;
+            matches!(event, Event::Filter { event: FilterEvent::Complete { .. }, .. })
+        });
+        let has_only_claims = self.claims().count() == self.operations.len();
+        let is_running =
+            record.is_some_and(|record| matches!(record.state, State::InProgress { .. }));
+
+        if has_response {
+            Purpose::Response
+        } else if has_only_claims && self.grants_claim() {
+            Purpose::Claim
+        } else if is_running {
+            Purpose::Renewal
+        } else {
+            Purpose::Other
+        }
     }
 
     /// The write's deadline: the earliest deadline of its operations, at most [`WRITE_LIVES_US`]

@@ -32,12 +32,12 @@ use self::pool::Weight;
 use self::request::{Statement, parameter};
 use self::scans::{Scan, Scans};
 use self::settings::Settings;
-use super::KEPT_LONGER_US;
 use super::network::TimeLimit;
 use super::risks::{Risks, StoreRisk};
+use super::{KEPT_LONGER_US, STEP_BYTES, Step};
 use crate::{
-    Addition, Answers, Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space, Store,
-    StoreError, StoreUrl, SwapResult, Value, Version, Write,
+    Addition, Answers, Collection, Cursor, Dropped, Entry, Inventory, Kept, Name, Page, Space,
+    Store, StoreError, StoreUrl, SwapResult, Value, Version, Write,
 };
 
 /// A store in Postgres 14 or later.
@@ -214,15 +214,18 @@ impl Store for PostgresStore {
         Ok(counts)
     }
 
-    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+    async fn drop_expired(&self, limit: usize) -> Result<Dropped, StoreError> {
         let schema = &self.schema;
         // `SKIP LOCKED` lets several servers delete different entries at once.
+        let oldest = format!(
+            "SELECT ctid AS place, until, value FROM {schema}.entries
+             WHERE until >= (SELECT $3) AND until < (SELECT {schema}.clock() - $1)
+             ORDER BY until LIMIT $2 FOR UPDATE SKIP LOCKED"
+        );
+        let places = within_step("place", &oldest, "until");
         let delete = format!(
-            "DELETE FROM {schema}.entries WHERE ctid = ANY (ARRAY(
-                 SELECT ctid FROM {schema}.entries
-                 WHERE until >= (SELECT $3) AND until < (SELECT {schema}.clock() - $1)
-                 ORDER BY until LIMIT $2 FOR UPDATE SKIP LOCKED
-             )) RETURNING until"
+            "DELETE FROM {schema}.entries WHERE ctid = ANY (ARRAY({places}))
+             RETURNING until, octet_length(value)"
         );
         let start_us = self.scans.expiry_start_us();
         let statement = || Statement {
@@ -238,7 +241,12 @@ impl Store for PostgresStore {
         if let Some(last_end_us) = deleted.iter().map(|row| row.get::<_, i64>(0)).max() {
             self.scans.note_expired_until(last_end_us);
         }
-        Ok(deleted.len())
+
+        let mut step = Step::new(limit);
+        for row in &deleted {
+            step.add(1, row.get::<_, i32>(1) as usize);
+        }
+        Ok(step.dropped())
     }
 
     async fn space(&self) -> Result<Space, StoreError> {
@@ -252,25 +260,42 @@ impl Store for PostgresStore {
 #[async_trait]
 impl Inventory for PostgresStore {
     async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError> {
-        let select = format!(
-            "SELECT name, version, value, collection, until FROM {}.entries
+        let columns = "name, version, value, collection, until";
+        let rows = format!(
+            "SELECT {columns} FROM {}.entries
              WHERE (collection, name) > ($1, $2) ORDER BY collection, name LIMIT {limit}",
             self.schema
         );
+        let select = within_step(columns, &rows, "collection, name");
         // The cursor has the collection (in `part`) and the name of the previous page's last entry.
         let after =
             vec![parameter(from.part as i16, Type::INT2), parameter(from.name, Type::BYTEA)];
         let rows = self.connections.query(select, after).await?;
         let entries = rows.iter().map(scanned_entry).collect::<Result<Vec<_>, _>>()?;
 
+        let mut step = Step::new(limit);
+        step.add(entries.len(), entries.iter().map(|entry| entry.value.bytes.len()).sum());
         let next = match entries.last() {
-            Some(last) if entries.len() == limit => {
-                Some(Cursor { part: last.collection as usize, number: 0, name: last.name.0.into() })
+            Some(last) if step.is_full() => {
+                let part = last.collection as usize;
+                Some(Cursor { part, name: last.name.0.into(), ..Cursor::default() })
             }
             Some(_) | None => None,
         };
         Ok((entries, next))
     }
+}
+
+/// A query for the `columns` of the first `rows` in this `order`, until their values reach
+/// [`STEP_BYTES`]. Postgres knows the length of a large value without reading it.
+fn within_step(columns: &str, rows: &str, order: &str) -> String {
+    format!(
+        "SELECT {columns} FROM (
+             SELECT *, sum(octet_length(value)) OVER (ORDER BY {order} ROWS UNBOUNDED PRECEDING)
+                       - octet_length(value) AS bytes_before
+             FROM ({rows}) AS candidates
+         ) AS measured WHERE bytes_before < {STEP_BYTES} ORDER BY {order}"
+    )
 }
 
 /// Parses a row that [`Inventory::scan`] has selected.

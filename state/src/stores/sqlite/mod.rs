@@ -3,15 +3,20 @@
 //! One thread writes. Waiting compare-and-swaps share one transaction and one flush to the disk,
 //! and get their results after it. Lists use a second connection, so they do not block writes.
 //!
+//! A disk that fills up stops claims first, so that results and deletions still fit (`space`).
+//!
 //! A server checks the whole file before it serves, unless the file is large and an earlier check
 //! is valid (`trust`). Then `background_check` looks for damage while the server serves.
 
 mod background_check;
 mod backup_file;
+mod ballast;
 mod damage;
 mod overwrites;
 mod rows;
 pub(crate) mod schema;
+mod space;
+mod transactions;
 mod trust;
 mod writer;
 
@@ -26,11 +31,14 @@ use tokio::sync::Mutex;
 
 use self::background_check::{BackgroundCheck, StepLock};
 pub use self::backup_file::BackupFile;
+use self::ballast::Ballast;
 use self::damage::Damage;
+use self::space::Sizes;
 use self::trust::Trust;
-use self::writer::{Job, Writer};
+use self::writer::{Job, SwapJob, Writer};
+use super::Step;
 use crate::{
-    Addition, Answers, Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space, SpaceLimit,
+    Addition, Answers, Collection, Cursor, Dropped, Entry, Inventory, Kept, Name, Page, Space,
     Store, StoreError, StoreUrl, SwapResult, Value, Version, Write,
 };
 
@@ -95,6 +103,7 @@ impl SqliteStore {
 
         schema::make_private(path)?;
         schema::warn_if_remote(path);
+        Ballast::of(path).release_if_needed_to_open();
         let trust = Trust::inherit(path);
         let mut write_connection = schema::open(path, synchronous)?;
         schema::create(&mut write_connection, path)?;
@@ -194,10 +203,8 @@ impl Store for SqliteStore {
         additions: &[Addition],
     ) -> Answers {
         let write_count = writes.len();
-        let result = self
-            .writer
-            .submit(|reply| Job::Swap { collection, writes, additions: additions.to_vec(), reply })
-            .await;
+        let job = |reply| SwapJob { collection, writes, additions: additions.to_vec(), reply };
+        let result = self.writer.submit(|reply| Job::Swap(job(reply))).await;
         result.unwrap_or_else(|error| Answers::failed(error, write_count, additions))
     }
 
@@ -254,32 +261,39 @@ impl Store for SqliteStore {
         self.read(read_counts).await
     }
 
-    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+    async fn drop_expired(&self, limit: usize) -> Result<Dropped, StoreError> {
         self.writer.submit(|reply| Job::DropExpired { limit, reply }).await
     }
 
     async fn space(&self) -> Result<Space, StoreError> {
-        self.read(measure_space).await
+        Ok(self.read(Sizes::measure).await?.space())
     }
 }
 
 #[async_trait]
 impl Inventory for SqliteStore {
     async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError> {
-        let rows: Vec<ScannedRow> = self
-            .read(move |connection| {
-                let mut select = connection.prepare_cached(
-                    "SELECT id, collection, name, ends_at_us, version, value FROM entries
-                 WHERE id > ?1 ORDER BY id LIMIT ?2",
-                )?;
-                select.query_map(params![from.number, limit], ScannedRow::parse)?.collect()
-            })
-            .await?;
+        let read_step = move |connection: &Connection| {
+            let mut select = connection.prepare_cached(
+                "SELECT id, collection, name, ends_at_us, version, value FROM entries
+                 WHERE id > ?1 ORDER BY id",
+            )?;
+            let mut selected = select.query([from.number])?;
+
+            let mut step = Step::new(limit);
+            let mut rows = Vec::new();
+            while !step.is_full()
+                && let Some(row) = selected.next()?
+            {
+                step.add(1, row.get_ref(5)?.as_bytes()?.len());
+                rows.push(ScannedRow::parse(row)?);
+            }
+            Ok((rows, step))
+        };
+        let (rows, step) = self.read(read_step).await?;
 
         let next = match rows.last() {
-            Some(last) if rows.len() == limit => {
-                Some(Cursor { number: last.id, ..Cursor::default() })
-            }
+            Some(last) if step.is_full() => Some(Cursor { number: last.id, ..Cursor::default() }),
             Some(_) | None => None,
         };
         let entries = rows.into_iter().map(|row| row.entry).collect::<Result<_, _>>()?;
@@ -356,29 +370,6 @@ fn read_counts(connection: &Connection) -> rusqlite::Result<Counts> {
         counts.add(counter, total.unwrap_or(0));
     }
     Ok(counts)
-}
-
-/// The file's size, and how far it can grow until the disk is full or SQLite has no pages left.
-fn measure_space(connection: &Connection) -> rusqlite::Result<Space> {
-    let select = "SELECT page_count, freelist_count, page_size
-                          FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
-    let (pages, free_pages, page_bytes): (u64, u64, u64) =
-        connection.query_row(select, [], |row| row.try_into())?;
-    let used = pages * page_bytes;
-    let reusable = free_pages * page_bytes;
-
-    let file_limit = SpaceLimit {
-        free: schema::PAGES_MAX.saturating_sub(pages) * page_bytes + reusable,
-        capacity: schema::PAGES_MAX * page_bytes,
-    };
-    let disk = connection.path().and_then(|path| rustix::fs::statvfs(path).ok());
-    let disk_limit = disk.map(|disk| SpaceLimit {
-        free: (disk.f_bavail * disk.f_frsize).saturating_add(reusable),
-        capacity: disk.f_blocks * disk.f_frsize,
-    });
-
-    let limit = disk_limit.map(|disk_limit| disk_limit.min(file_limit));
-    Ok(Space { used, limit })
 }
 
 /// Reads a value whose version is in `column`, and whose bytes are in the next column.

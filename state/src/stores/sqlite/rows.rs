@@ -5,7 +5,8 @@ use latchkey_core::record::counter::{Counter, Counts};
 use rusqlite::{Connection, OptionalExtension as _, params};
 
 use super::value_at;
-use crate::{Collection, Entry, Kept, Name, Value, Version};
+use crate::stores::Step;
+use crate::{Collection, Dropped, Entry, Kept, Name, Value, Version};
 
 const INSERT: &str = "INSERT INTO entries VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
 const INSERT_IF_NEW: &str = "INSERT OR IGNORE INTO entries VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
@@ -87,18 +88,36 @@ impl Rows<'_> {
     }
 
     pub(super) fn delete(&self, row: FoundRow) -> rusqlite::Result<()> {
-        self.connection.prepare_cached("DELETE FROM entries WHERE id = ?1")?.execute([row.id])?;
-        Ok(())
+        self.delete_id(row.id)
     }
 
-    /// Deletes up to `limit` entries that expired before `before_us`, and returns how many.
-    pub(super) fn delete_ended(&self, before_us: u64, limit: usize) -> rusqlite::Result<usize> {
-        self.connection
-            .prepare_cached(
-                "DELETE FROM entries WHERE id IN
-                 (SELECT id FROM entries WHERE ends_at_us < ?1 LIMIT ?2)",
-            )?
-            .execute(params![before_us, limit])
+    /// Deletes one [`Step`] of up to `limit` entries that expired before `before_us`.
+    pub(super) fn delete_ended(&self, before_us: u64, limit: usize) -> rusqlite::Result<Dropped> {
+        // SQLite knows the length of a value without reading it.
+        let mut select = self
+            .connection
+            .prepare_cached("SELECT id, length(value) FROM entries WHERE ends_at_us < ?1")?;
+        let mut ended = select.query([before_us])?;
+
+        let mut step = Step::new(limit);
+        let mut ids = Vec::new();
+        while !step.is_full()
+            && let Some(row) = ended.next()?
+        {
+            ids.push(row.get(0)?);
+            step.add(1, row.get(1)?);
+        }
+        drop(ended);
+
+        for id in ids {
+            self.delete_id(id)?;
+        }
+        Ok(step.dropped())
+    }
+
+    fn delete_id(&self, id: i64) -> rusqlite::Result<()> {
+        self.connection.prepare_cached("DELETE FROM entries WHERE id = ?1")?.execute([id])?;
+        Ok(())
     }
 
     /// Inserts `entry` unless its name is taken, and returns whether it did.

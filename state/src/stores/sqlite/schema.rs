@@ -152,11 +152,17 @@ pub(super) fn use_large_cache(connection: &Connection, is_large: bool) -> rusqli
 fn configure_writes(connection: &Connection, synchronous: &str) -> rusqlite::Result<()> {
     connection.pragma_update(None, "synchronous", synchronous)?;
     // What was deleted must not stay in the file.
-    connection.pragma_update(None, "secure_delete", "on")?;
+    overwrite_deleted(connection, true)?;
     if has_small_pages(connection)? {
         connection.pragma_update(None, "wal_autocheckpoint", LOG_PAGES)?;
     }
     Ok(())
+}
+
+/// Chooses whether SQLite overwrites all that it deletes, or only what is in pages that it writes
+/// anyway.
+pub(super) fn overwrite_deleted(connection: &Connection, all: bool) -> rusqlite::Result<()> {
+    connection.pragma_update(None, "secure_delete", if all { "on" } else { "fast" })
 }
 
 /// Whether the file has pages of [`PAGE_BYTES`]. Files that 0.3.0 or an older version has created

@@ -176,7 +176,7 @@ fn closed_text(store: &Path) -> io::Result<String> {
 
 /// The SQLite file's path with `suffix` appended. Follows symbolic links, as SQLite does for its
 /// write-ahead log.
-fn next_to(store: &Path, suffix: &str) -> PathBuf {
+pub(super) fn next_to(store: &Path, suffix: &str) -> PathBuf {
     let mut name = store.canonicalize().unwrap_or_else(|_| store.to_owned()).into_os_string();
     name.push(suffix);
     name.into()

@@ -1,25 +1,22 @@
-//! The single thread that writes to the SQLite file. Queued jobs share one transaction (group
-//! commit).
+//! The single thread that writes to the SQLite file. Queued swaps share one transaction (group
+//! commit), and go before the deletion of expired entries.
 //!
-//! A *swap* is a compare-and-swap of one entry. An *addition* is a further entry, which is created
-//! only if a given swap succeeds. The *log* is SQLite's write-ahead log (WAL).
+//! A *swap* is a compare-and-swap of one entry. The *log* is SQLite's write-ahead log (WAL).
 
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use latchkey_core::record::counter::Counts;
-use latchkey_core::time::StoreTime;
-use rusqlite::{Connection, TransactionBehavior};
+use rusqlite::{Connection, ErrorCode};
 use tokio::sync::{mpsc, oneshot};
 
 use super::background_check::StepLock;
+use super::ballast::Ballast;
 use super::damage::Damage;
 use super::overwrites::OverwriteDetector;
-use super::rows::Rows;
-use super::schema::{Truncation, has_small_pages, keep_log, truncate_log, use_large_cache};
-use crate::stores::KEPT_LONGER_US;
+use super::schema::{Truncation, keep_log, overwrite_deleted, truncate_log};
+use super::transactions::{Outcome, Request, Transactions};
 use crate::stores::clock::wall_time;
-use crate::{Addition, Answers, Change, Collection, StoreError, SwapResult, Swapped, Write};
+use crate::{Addition, Answers, Collection, Dropped, StoreError, SwapResult, Write};
 
 /// The capacity of the job queue. A full queue applies backpressure to senders.
 const QUEUE_JOBS_MAX: usize = 1024;
@@ -28,9 +25,9 @@ const QUEUE_JOBS_MAX: usize = 1024;
 /// to keep the WAL small.
 const TRANSACTION_JOBS_MAX: usize = 128;
 
-/// A transaction that writes more gets a large cache. Otherwise SQLite would write pages to the WAL
-/// early, and again after each further change.
-const LARGE_TRANSACTION_BYTES: usize = 1 << 20;
+/// After a checkpoint has failed, failing writes try no other one for this long. Replays would wait
+/// for each attempt.
+const CHECKPOINT_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long a reader may block the WAL checkpoint before the server warns.
 const READER_WARNING_DELAY: Duration = Duration::from_secs(8);
@@ -43,23 +40,15 @@ type Reply<T> = oneshot::Sender<Result<T, StoreError>>;
 
 /// A job for the SQLite writer thread.
 pub(super) enum Job {
-    Swap {
-        collection: Collection,
-        writes: Vec<Write>,
-        additions: Vec<Addition>,
-        reply: Reply<Answers>,
-    },
-    DropExpired {
-        limit: usize,
-        reply: Reply<usize>,
-    },
+    Swap(SwapJob),
+    DropExpired { limit: usize, reply: Reply<Dropped> },
 }
 
-/// The result of a job of the SQLite writer thread. It is valid only once the transaction is
-/// committed.
-enum JobResult {
-    Swap { swapped: Vec<Swapped>, added: Vec<bool> },
-    DropExpired(usize),
+pub(super) struct SwapJob {
+    pub(super) collection: Collection,
+    pub(super) writes: Vec<Write>,
+    pub(super) additions: Vec<Addition>,
+    pub(super) reply: Reply<Answers>,
 }
 
 /// A handle to the single thread that writes to the SQLite file.
@@ -72,9 +61,8 @@ pub(super) struct Writer {
 
 /// The state of the writer thread.
 struct WriterThread {
-    connection: Connection,
-    has_small_pages: bool,
-    has_large_cache: bool,
+    transactions: Transactions,
+    ballast: Ballast,
     damage: Damage,
     /// Notices if another program, such as `cp`, writes over the file.
     overwrites: OverwriteDetector,
@@ -83,6 +71,7 @@ struct WriterThread {
     /// since it last succeeded.
     reader_warning_due: Option<Instant>,
     failure_logged_at: Option<Instant>,
+    checkpoint_failed_at: Option<Instant>,
 }
 
 // === impl Writer ===
@@ -94,17 +83,15 @@ impl Writer {
         step_lock: StepLock,
     ) -> Result<Self, StoreError> {
         let overwrites = OverwriteDetector::new(&connection, &damage);
-        let has_small_pages =
-            has_small_pages(&connection).map_err(|error| damage.explain(&error))?;
         let state = WriterThread {
-            connection,
-            has_small_pages,
-            has_large_cache: false,
+            transactions: Transactions::new(connection).map_err(|error| damage.explain(&error))?,
+            ballast: Ballast::of(damage.path()),
             damage,
             overwrites,
             step_lock,
             reader_warning_due: None,
             failure_logged_at: None,
+            checkpoint_failed_at: None,
         };
 
         let (jobs, queue) = mpsc::channel(QUEUE_JOBS_MAX);
@@ -151,72 +138,144 @@ impl WriterThread {
         }
 
         // Closing the connection checkpoints the WAL, which is a write too.
-        self.overwrites.before_write(&self.connection, &self.damage);
+        self.overwrites.before_write(&self.transactions.connection, &self.damage);
         if self.overwrites.is_checking() {
             // The check will not end before we stop, so leave it to the next start.
             self.damage.require_check_at_start();
         }
         // Skip that checkpoint for a damaged file, which may be a backup that was copied over ours.
         let is_damaged = self.damage.ensure_none().is_err();
-        let _kept = keep_log(&self.connection, is_damaged);
+        let _kept = keep_log(&self.transactions.connection, is_damaged);
     }
 
-    /// Runs `jobs` in one transaction, and then replies to their callers. If anything fails,
-    /// nothing is written.
-    fn run_batch(&mut self, mut jobs: Vec<Job>) {
-        self.overwrites.before_write(&self.connection, &self.damage);
-        let committed = self.commit_unless_damaged(&mut jobs);
-        if let Ok(results) = &committed
-            && results.iter().any(|result| matches!(result, JobResult::DropExpired(_)))
-        {
-            // The WAL still has the values of the entries that were just deleted, so empty it.
-            self.empty_log();
-        }
-        self.overwrites.after_write(&self.damage);
-
-        match committed {
-            Ok(results) => send_replies(jobs, results),
-            Err(error) => {
-                if self.failure_logged_at.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
-                    self.failure_logged_at = Some(Instant::now());
-                    tracing::warn!(%error, "transaction rolled back");
-                }
-                for job in jobs {
-                    job.fail(&error);
-                }
+    /// Runs `jobs`, and replies to their callers. Payments go first: the swaps are answered before
+    /// any expired entry is deleted.
+    fn run_batch(&mut self, jobs: Vec<Job>) {
+        let mut swaps = Vec::with_capacity(jobs.len());
+        let mut deletions = Vec::new();
+        for job in jobs {
+            match job {
+                Job::Swap(swap) => swaps.push(swap),
+                Job::DropExpired { limit, reply } => deletions.push((limit, reply)),
             }
         }
+
+        if !swaps.is_empty() {
+            let requests: Vec<_> = swaps.iter().map(SwapJob::request).collect();
+            let outcomes = self.write(|writer| writer.swap(&requests));
+            send_replies(swaps, outcomes);
+        }
+        for (limit, reply) in deletions {
+            // A caller that does not wait any more needs no answer.
+            let _ = reply.send(self.write(|writer| writer.drop_expired(limit)));
+        }
     }
 
-    fn commit_unless_damaged(&mut self, jobs: &mut [Job]) -> Result<Vec<JobResult>, StoreError> {
-        self.damage.ensure_none()?;
-        self.commit(jobs).map_err(|error| self.damage.explain(&error))
+    /// Runs `work`, unless the file is damaged or another program has written over it.
+    fn write<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> rusqlite::Result<T>,
+    ) -> Result<T, StoreError> {
+        self.overwrites.before_write(&self.transactions.connection, &self.damage);
+        let result = match self.damage.ensure_none() {
+            Ok(()) => work(self).map_err(|error| self.damage.explain(&error)),
+            Err(error) => Err(error),
+        };
+        self.overwrites.after_write(&self.damage);
+
+        if let Err(error) = &result {
+            self.log_failure(error);
+        }
+        result
     }
 
-    /// Runs `jobs` in one transaction, and commits it.
-    fn commit(&mut self, jobs: &mut [Job]) -> rusqlite::Result<Vec<JobResult>> {
-        let is_large = jobs.iter().map(Job::bytes).sum::<usize>() > LARGE_TRANSACTION_BYTES;
-        if is_large != self.has_large_cache {
-            use_large_cache(&self.connection, is_large)?;
-            self.has_large_cache = is_large;
+    fn log_failure(&mut self, error: &StoreError) {
+        if self.failure_logged_at.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
+            self.failure_logged_at = Some(Instant::now());
+            tracing::warn!(%error, "transaction rolled back");
+        }
+    }
+
+    /// Runs `requests` in one transaction. If the disk cannot take that, runs each write alone, so
+    /// that a write that does not fit fails no replay and no smaller write.
+    fn swap(&mut self, requests: &[Request<'_>]) -> rusqlite::Result<Vec<Outcome>> {
+        match self.transactions.swap(requests) {
+            Err(error) if may_be_full(&error) => {}
+            result => return result,
         }
 
-        // Take the write lock up front, so that no other server can write between our reads and our
-        // writes.
-        let transaction =
-            self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-        let now = wall_time();
-        let rows = Rows { connection: &transaction, has_small_pages: self.has_small_pages };
+        let mut outcomes = Vec::with_capacity(requests.len());
+        // If another program holds the lock or the file is damaged, no later write would succeed.
+        // The earlier ones are committed, and must get their results.
+        let mut fatal: Option<StoreError> = None;
+        for request in requests {
+            let mut swapped = Vec::with_capacity(request.writes.len());
+            for write in request.writes {
+                if let Some(error) = &fatal {
+                    swapped.push(Err(error.clone()));
+                    continue;
+                }
 
-        let mut counts = Counts::default();
-        let mut results = Vec::with_capacity(jobs.len());
-        for job in jobs {
-            results.push(job.run(&rows, now, &mut counts)?);
+                let writes = std::slice::from_ref(write);
+                let alone = [Request { writes, additions: &[], ..*request }];
+                match self.with_room(|transactions| transactions.swap(&alone)) {
+                    Ok(mut outcome) => swapped.append(&mut outcome[0].swapped),
+                    Err(error) => {
+                        let explained = self.damage.explain(&error);
+                        self.log_failure(&explained);
+                        fatal = (!may_be_full(&error)).then(|| explained.clone());
+                        swapped.push(Err(explained));
+                    }
+                }
+            }
+            outcomes.push(Outcome { swapped, added: vec![false; request.additions.len()] });
         }
+        Ok(outcomes)
+    }
 
-        rows.add_counts(&counts)?;
-        transaction.commit()?;
-        Ok(results)
+    /// Deletes one step of expired entries. On a full disk, it takes smaller steps.
+    fn drop_expired(&mut self, mut limit: usize) -> rusqlite::Result<Dropped> {
+        let dropped = loop {
+            match self.with_room(|transactions| transactions.drop_expired(limit)) {
+                Err(error) if may_be_full(&error) && limit > 1 => limit = limit.div_ceil(8),
+                Err(error) if may_be_full(&error) => break self.drop_without_overwriting()?,
+                result => break result?,
+            }
+        };
+
+        // The WAL still has the values of the entries that were just deleted, so empty it.
+        self.empty_log();
+        self.ballast.restore();
+        Ok(dropped)
+    }
+
+    /// Deletes one expired entry that is larger than the free space. Overwriting its value would
+    /// need as much space in the WAL, so the value stays in the file until new keys reuse its pages.
+    fn drop_without_overwriting(&mut self) -> rusqlite::Result<Dropped> {
+        overwrite_deleted(&self.transactions.connection, false)?;
+        let dropped = self.transactions.drop_expired(1);
+        overwrite_deleted(&self.transactions.connection, true)?;
+        dropped
+    }
+
+    /// Runs a transaction. If the disk is full, empties the WAL and tries again, and then also gives
+    /// up the ballast.
+    fn with_room<T>(
+        &mut self,
+        transact: impl Fn(&mut Transactions) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        let mut result = transact(&mut self.transactions);
+
+        let is_paused = self.checkpoint_failed_at.is_some_and(|at| at.elapsed() < CHECKPOINT_PAUSE);
+        if result.as_ref().is_err_and(may_be_full) && !is_paused {
+            self.empty_log();
+            result = transact(&mut self.transactions);
+        }
+        if result.as_ref().is_err_and(may_be_full) && self.ballast.release() {
+            self.empty_log();
+            result = transact(&mut self.transactions);
+        }
+        result
     }
 
     /// Truncates the WAL, and warns if another program's reader keeps preventing that.
@@ -225,7 +284,7 @@ impl WriterThread {
         let truncation = {
             // Pause the background check for damage, whose reads would block the checkpoint.
             let _check_waits = self.step_lock.lock();
-            truncate_log(&self.connection)
+            truncate_log(&self.transactions.connection)
         };
 
         match truncation {
@@ -240,112 +299,46 @@ impl WriterThread {
                     );
                 }
             }
-            Err(error) => tracing::warn!(%error, "cannot empty the write-ahead log"),
+            Err(error) => {
+                if self.checkpoint_failed_at.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
+                    tracing::warn!(%error, "cannot empty the write-ahead log");
+                }
+                self.checkpoint_failed_at = Some(Instant::now());
+            }
         }
     }
 }
 
-fn send_replies(jobs: Vec<Job>, results: Vec<JobResult>) {
+// === impl SwapJob ===
+
+impl SwapJob {
+    fn request(&self) -> Request<'_> {
+        Request { collection: self.collection, writes: &self.writes, additions: &self.additions }
+    }
+}
+
+/// Callers that do not wait any more need no answer, so this ignores closed channels.
+fn send_replies(jobs: Vec<SwapJob>, outcomes: Result<Vec<Outcome>, StoreError>) {
+    let outcomes = match outcomes {
+        Ok(outcomes) => outcomes,
+        Err(error) => {
+            for job in jobs {
+                let _ = job.reply.send(Err(error.clone()));
+            }
+            return;
+        }
+    };
+
     // The commit can take long, so read the clock again. The results are still valid at this time.
     let now = wall_time();
-
-    for (job, result) in jobs.into_iter().zip(results) {
-        // Callers that do not wait any more need no answer.
-        match (job, result) {
-            (Job::Swap { reply, .. }, JobResult::Swap { swapped, added }) => {
-                let results =
-                    swapped.into_iter().map(|result| Ok(SwapResult { now, result })).collect();
-                let _ = reply.send(Ok(Answers { results, added }));
-            }
-            (Job::DropExpired { reply, .. }, JobResult::DropExpired(dropped)) => {
-                let _ = reply.send(Ok(dropped));
-            }
-            // Cannot happen: each job has a result of its own kind.
-            (Job::Swap { .. } | Job::DropExpired { .. }, _) => {}
-        }
+    for (job, Outcome { swapped, added }) in jobs.into_iter().zip(outcomes) {
+        let results = swapped.into_iter().map(|result| Ok(SwapResult { now, result: result? }));
+        let _ = job.reply.send(Ok(Answers { results: results.collect(), added }));
     }
 }
 
-// === impl Job ===
-
-impl Job {
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Swap { writes, .. } => writes.iter().map(Write::bytes).sum(),
-            Self::DropExpired { .. } => 0,
-        }
-    }
-
-    fn run(
-        &mut self,
-        rows: &Rows<'_>,
-        now: StoreTime,
-        counts: &mut Counts,
-    ) -> rusqlite::Result<JobResult> {
-        match self {
-            Self::Swap { collection, writes, additions, .. } => {
-                let mut swapped = Vec::with_capacity(writes.len());
-                for write in std::mem::take(writes) {
-                    swapped.push(swap(rows, *collection, write, now, counts)?);
-                }
-
-                let mut added = Vec::with_capacity(additions.len());
-                for addition in &*additions {
-                    if swapped[addition.write] == Swapped::Done {
-                        let result =
-                            swap(rows, addition.collection, addition.to_write(), now, counts)?;
-                        added.push(result == Swapped::Done);
-                    } else {
-                        added.push(false);
-                    }
-                }
-
-                Ok(JobResult::Swap { swapped, added })
-            }
-            Self::DropExpired { limit, .. } => {
-                let ended_us = now.0.saturating_sub(KEPT_LONGER_US);
-                Ok(JobResult::DropExpired(rows.delete_ended(ended_us, *limit)?))
-            }
-        }
-    }
-
-    fn fail(self, error: &StoreError) {
-        match self {
-            Self::Swap { reply, .. } => drop(reply.send(Err(error.clone()))),
-            Self::DropExpired { reply, .. } => drop(reply.send(Err(error.clone()))),
-        }
-    }
-}
-
-/// Applies `write` if it is in time, and its entry has the expected version. Then also adds its
-/// counter increments to `counts`.
-fn swap(
-    rows: &Rows<'_>,
-    collection: Collection,
-    write: Write,
-    now: StoreTime,
-    counts: &mut Counts,
-) -> rusqlite::Result<Swapped> {
-    let Write { name, expected, change, void_after, counts: increments } = write;
-    if now > void_after {
-        return Ok(Swapped::Void);
-    }
-
-    let present = rows.find(collection, name)?;
-    if present.map(|row| row.version) != expected {
-        let value = present.map(|row| rows.value(row)).transpose()?;
-        return Ok(Swapped::Changed(value));
-    }
-
-    match change {
-        Change::Nothing | Change::Read => {}
-        Change::Put(value, kept) => rows.put(present, collection, name, &value, kept)?,
-        Change::Delete => {
-            if let Some(row) = present {
-                rows.delete(row)?;
-            }
-        }
-    }
-    counts.add_all(&increments);
-    Ok(Swapped::Done)
+/// Whether more space may mend `error`. SQLite reports a quota or a limit on the size of files as an
+/// I/O error.
+fn may_be_full(error: &rusqlite::Error) -> bool {
+    matches!(error.sqlite_error_code(), Some(ErrorCode::DiskFull | ErrorCode::SystemIoFailure))
 }

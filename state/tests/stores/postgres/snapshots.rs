@@ -57,7 +57,8 @@ async fn expired_entries_are_deleted_even_if_that_takes_longer_than_the_request_
     );
     SHARED.run(&expired).await;
     on_each_write(schema, "PERFORM pg_sleep(1.5)").await;
-    eventually(async || store.drop_expired(1).await == Ok(1)).await;
+    eventually(async || store.drop_expired(1).await.is_ok_and(|dropped| dropped.entries == 1))
+        .await;
 }
 
 #[tokio::test]

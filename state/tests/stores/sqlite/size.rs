@@ -19,7 +19,7 @@ use crate::support::sqlite::open;
 /// What an encrypted response has besides its body: a few headers, and the cipher's tag.
 const SEAL_BYTES: usize = 110;
 
-async fn driver(path: &Path) -> Arc<Driver> {
+pub(super) async fn driver(path: &Path) -> Arc<Driver> {
     drive(Arc::new(open(path).unwrap())).await.unwrap()
 }
 
@@ -32,7 +32,7 @@ fn random_bytes<const N: usize>() -> [u8; N] {
     std::array::from_fn(|_| fastrand::u8(..))
 }
 
-fn new_claim() -> Claim {
+pub(super) fn new_claim() -> Claim {
     let fingerprint = Fingerprint { version: 1, secret: "1".to_owned(), digest: random_bytes() };
     Claim {
         execution: ExecutionId(random_bytes()),
@@ -76,12 +76,12 @@ fn new_claim() -> Claim {
     }
 }
 
-fn operation(subject: &Subject, event: FilterEvent) -> Operation {
+pub(super) fn operation(subject: &Subject, event: FilterEvent) -> Operation {
     Operation { identity: Identity::of(subject), event: Event::Filter { void_after: EVER, event } }
 }
 
-/// Claims `keys` new keys in one batch, and completes them in another.
-async fn pay(driver: &Driver, keys: usize, body_bytes: usize) {
+/// Claims `keys` new keys in one batch, and completes them in another. Returns the claims.
+pub(super) async fn pay(driver: &Driver, keys: usize, body_bytes: usize) -> Vec<Claim> {
     let claims: Vec<_> = std::iter::repeat_with(new_claim).take(keys).collect();
     let claiming = claims.iter().map(|it| operation(&it.subject, FilterEvent::Claim(it.clone())));
     let replies = driver.apply(claiming.collect()).await.unwrap().results;
@@ -103,6 +103,7 @@ async fn pay(driver: &Driver, keys: usize, body_bytes: usize) {
     driver.apply(completions).await.unwrap();
     let (running, _) = driver.open(None, 1).await.unwrap();
     assert!(running.is_empty(), "not completed: {running:?}");
+    claims
 }
 
 #[tokio::test]

@@ -6,7 +6,6 @@ pub(crate) mod sqlite;
 
 use std::sync::Arc;
 
-use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{
@@ -47,7 +46,7 @@ pub(crate) fn value(text: &str) -> Value {
 
 pub(crate) fn put(n: u8, expected: Option<Version>, value: &Value, kept: Kept) -> Write {
     let change = Change::Put(value.clone(), kept);
-    Write { name: name(n), expected, change, void_after: EVER, counts: Counts::default() }
+    Write { change, void_after: EVER, ..Write::check(name(n), expected) }
 }
 
 pub(crate) async fn swap_in(store: &dyn Store, collection: Collection, write: Write) -> SwapResult {

@@ -22,6 +22,11 @@ impl FailureLog {
         Self { task, pings_at_previous_failure: None, has_warned: false }
     }
 
+    /// Whether the task has a failure of its own, and has not succeeded since.
+    pub(super) const fn has_warned(&self) -> bool {
+        self.has_warned
+    }
+
     pub(super) fn note_success(&mut self) {
         if self.has_warned {
             info!(task = self.task, "a background task works again");

@@ -31,6 +31,9 @@ pub(crate) trait Task: Sized + Send + 'static {
     /// Does the work once. After an error, the next run tries again.
     fn run(&mut self) -> impl Future<Output = Result<(), TaskError>> + Send;
 
+    /// After each run, gets the error if the task keeps failing although the store answers.
+    fn note_lasting_failure(&self, _name: &str, _error: Option<&TaskError>) {}
+
     /// Waits until the next run is due. A task overrides this to run earlier or later than its
     /// period says.
     fn wait(&mut self, timer: &mut Timer) -> impl Future<Output = ()> + Send {
@@ -109,6 +112,8 @@ impl Runner {
                 Ok(()) => log.note_success(),
                 Err(error) => log.note_failure(error, self.health.ping_counts()),
             }
+            let lasting_failure = result.as_ref().err().filter(|_| log.has_warned());
+            task.note_lasting_failure(self.name, lasting_failure);
 
             task.wait(&mut timer).await;
         }

@@ -19,8 +19,7 @@ impl Task for SweepFinishedKeys {
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
-        // A step returns how many keys it has deleted. After a full step, more may be left.
-        while self.driver.drop_finished(STEP_RECORDS).await? == STEP_RECORDS {
+        while self.driver.drop_finished(STEP_RECORDS).await?.has_more {
             sleep(BUSY_PAUSE).await;
         }
         Ok(())

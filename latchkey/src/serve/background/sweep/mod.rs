@@ -6,5 +6,6 @@ pub(super) mod clock_doubt;
 pub(super) mod finished_keys;
 pub(super) mod open_keys;
 mod pace;
+pub(super) mod reported;
 pub(super) mod side_data;
 pub(super) mod waiting_keys;

@@ -7,7 +7,8 @@ use latchkey_state::driver::Swept;
 use tokio::time::sleep;
 use tracing::debug;
 
-/// The records in one step. The gateways' batches must not wait long for a step.
+/// The most records in one step. The gateways' batches must not wait long for a step, so it also
+/// ends after [`STEP_BYTES`](latchkey_state::stores::STEP_BYTES).
 pub(super) const STEP_RECORDS: usize = 500;
 
 /// The pause between steps, in which the store works on batches.
