@@ -77,6 +77,9 @@ Latchkey's commands
         many gateways, an old snapshot in Postgres, the admin API with many keys, a flood of forged
         events, stuck keys among many that wait for a retry, questions about many held keys, or a start
         on a large file. --help builds the benchmark and lists its options.
+  cargo xtask bench wide [NAME...] [--list] [--rounds N] [--seconds N]
+        Times each feature through Envoy, the commands, the admin API and the dashboard, and marks those
+        that cost over three times their job, or grow faster. NAME selects rows, such as envoy or backup.
 
   cargo xtask fuzz key|fingerprint|config|filter [--seconds N]
         Searches for an input that breaks a property, for a minute or N seconds, and keeps the

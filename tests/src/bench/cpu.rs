@@ -63,10 +63,22 @@ fn memory(pid: u32, field: &str) -> Option<u64> {
     Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 
+/// The CPU time of a process's children that have ended, such as closed connections to Postgres.
+pub(super) fn ended_children(pid: u32) -> Duration {
+    // `cutime` and `cstime`.
+    let ticks: u32 = [16, 17].into_iter().filter_map(|field| stat(pid, field)).sum();
+    Duration::from_millis(10) * ticks
+}
+
 fn parent(pid: u32) -> Option<u32> {
+    stat(pid, 4)
+}
+
+/// A field of `/proc/PID/stat`, by its number in `proc_pid_stat(5)`.
+fn stat(pid: u32, field: usize) -> Option<u32> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The program's name can contain `) `. The parent follows it and the state.
-    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
+    // The program's name can contain `) `. It is the second field.
+    stat.rsplit_once(") ")?.1.split(' ').nth(field - 3)?.parse().ok()
 }
 
 #[cfg(test)]

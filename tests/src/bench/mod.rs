@@ -21,6 +21,7 @@ mod store;
 mod strangers;
 mod stuck;
 mod surge;
+mod wide;
 
 use std::path::Path;
 use std::time::Duration;
@@ -41,6 +42,7 @@ pub use store::{Filler, StorePlan, StoreReport, store};
 pub use strangers::{StrangersPlan, strangers};
 pub use stuck::{StuckPlan, stuck};
 pub use surge::{Surge, SurgePlan, surge};
+pub use wide::{WidePlan, wide};
 
 /// The longest warm-up of a load, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_secs(1);

@@ -101,6 +101,9 @@ enum Other {
     /// Finds the capacity of Envoy alone and of Latchkey, and gives each a surge beyond it. Fails if
     /// too few operations succeed, a late first try fails, a key is stuck, or anything runs twice.
     Surge(bench::SurgePlan),
+    /// Times each feature through Envoy, the commands, the admin API and the dashboard. Fails if one
+    /// costs over three times its job, or grows faster than its job.
+    Wide(bench::WidePlan),
 }
 
 #[derive(Args)]
@@ -215,6 +218,10 @@ async fn main() -> ExitCode {
                 let surge = bench::surge(&plan, |row| println!("{row}")).await?;
                 save(plan.picture, || surge.picture())?;
                 Ok(if surge.is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
+            Some(Other::Wide(plan)) => {
+                let is_good = bench::wide(&plan, |row| println!("{row}")).await?;
+                Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
             }
             Some(Other::Stuck(plan)) => {
                 let is_quick = bench::stuck(&plan, |row| println!("{row}")).await?;

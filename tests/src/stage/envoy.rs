@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::service::{Ready, Service};
 use super::{SECRET, Stage};
-use crate::tools::program;
+use crate::tools::{Tools, program};
 
 /// Envoy with the configuration in `file`.
 pub(super) fn command(envoy: &Path, name: &str, file: &Path) -> Command {
@@ -55,5 +55,22 @@ impl Stage {
         command.args(["--concurrency", "2"]).env("LATCHKEY_TOKEN", SECRET);
         let ready = Ready::Http { at: admin, path: "/ready" };
         Service::start(name, address, ready, command, &self.folder, &self.watchdog).await
+    }
+
+    /// Starts another Envoy with one worker in `folder`, from the `envoy.yaml` there.
+    ///
+    /// # Errors
+    /// As [`Self::start_envoy`].
+    pub async fn start_envoy_in(
+        &self,
+        folder: &Path,
+        name: &str,
+        address: SocketAddr,
+        admin: SocketAddr,
+    ) -> anyhow::Result<Service> {
+        let mut command = command(&Tools::find()?.envoy, name, &folder.join("envoy.yaml"));
+        command.args(["--concurrency", "1"]).env("LATCHKEY_TOKEN", SECRET);
+        let ready = Ready::Http { at: admin, path: "/ready" };
+        Service::start(name, address, ready, command, folder, &self.watchdog).await
     }
 }
