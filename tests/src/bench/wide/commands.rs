@@ -59,7 +59,7 @@ fn reads(store: StoreKind) -> Vec<Row> {
     let export = command(store, "latchkey audit --export", "resolve");
     vec![
         // Stuck keys are a reason to act, so the command fails.
-        row("status", command(store, "latchkey status || true", "stuck")),
+        row("status", command(store, "latchkey status || true", "You must act")),
         row("list", command(store, "latchkey keys list --stuck", "order-")),
         row("show", show),
         row("release-preview", preview("latchkey keys release --rule pay --state held --dry-run")),

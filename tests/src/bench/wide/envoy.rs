@@ -18,7 +18,7 @@ const LARGE_BYTES: usize = 100_000;
 
 /// A batch of requests has about this many bytes, but one to 20 requests on each connection.
 const BATCH_BYTES: usize = 2_400_000;
-const CONNECTIONS: usize = 8;
+const CONNECTIONS: usize = 16;
 
 const UUID: &str = "0b1c2d3e-0000-4000-8000-0123456789ab";
 
@@ -282,7 +282,7 @@ impl Requests {
         ensure!((executed == executed_before) == is_replayed, "wrong number of executions");
 
         // A rule that does not match would be fast, so one retry shows what has happened.
-        send(numbers.start..numbers.start + 1).await?;
+        let _refused_in_a_session = send(numbers.start..numbers.start + 1).await;
         let was_guarded = site.upstream.executions() == executed;
         ensure!(was_guarded == is_guarded, "a retry shows guarded: {was_guarded}");
         Ok(cost)

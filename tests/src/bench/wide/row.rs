@@ -165,11 +165,21 @@ impl Measured {
         if small.max(large) > RATIO_MAX {
             marks.push("**over**");
         }
-        // A ratio below 1 has room to grow: the job then has the larger fixed cost.
-        if large > GROWTH_MAX * small.max(1.0) {
+        if self.outgrows_its_job() {
             marks.push("**grows**");
         }
         marks
+    }
+
+    /// A ratio also rises if a fixed cost hides less of a harmless one, such as two passes over a body
+    /// instead of one. So the added input must be too dear, or the cost more than linear.
+    fn outgrows_its_job(&self) -> bool {
+        let ([small_ms, large_ms], [small, large]) = (self.ms, self.ratios);
+        let ratio_rises = large > GROWTH_MAX * small.max(1.0);
+        let added_job_ms = large_ms / large - small_ms / small;
+        let added_input_is_dear = large_ms - small_ms > RATIO_MAX * added_job_ms;
+        let is_superlinear = large_ms / small_ms > SCALES[1] as f64;
+        ratio_rises && (added_input_is_dear || is_superlinear)
     }
 }
 
@@ -189,11 +199,16 @@ mod tests {
 
     #[test]
     fn a_row_is_marked_if_it_costs_or_grows_more_than_its_job() {
-        let marks = |ratios| Measured { ms: [1.0; 2], ratios }.marks();
-        assert!(marks([2.5, 3.0]).is_empty());
-        assert!(marks([0.2, 1.1]).is_empty());
-        assert_eq!(marks([3.5, 2.0]), ["**over**"]);
-        assert_eq!(marks([1.2, 2.4]), ["**grows**"]);
-        assert_eq!(marks([2.0, 20.0]), ["**over**", "**grows**"]);
+        let marks = |ms: [f64; 2], job_ms: [f64; 2]| {
+            Measured { ms, ratios: [ms[0] / job_ms[0], ms[1] / job_ms[1]] }.marks()
+        };
+        assert!(marks([3.0, 30.0], [1.0, 10.0]).is_empty());
+        // Two or three times the job for each byte, next to the same fixed cost.
+        assert!(marks([6.0, 24.0], [5.0, 14.0]).is_empty());
+        assert!(marks([8.0, 35.0], [6.0, 15.0]).is_empty());
+        assert_eq!(marks([4.0, 40.0], [1.0, 10.0]), ["**over**"]);
+        assert_eq!(marks([1.1, 2.0], [1.0, 1.0]), ["**grows**"]);
+        assert_eq!(marks([1.0, 25.0], [1.0, 10.0]), ["**grows**"]);
+        assert_eq!(marks([2.0, 200.0], [1.0, 10.0]), ["**over**", "**grows**"]);
     }
 }

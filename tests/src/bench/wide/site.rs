@@ -23,6 +23,9 @@ pub(super) const KEYS_OF_A_KIND: usize = 500;
 pub(super) const ALL_KEYS: &str = "2,500/25,000 keys";
 pub(super) const STUCK_KEYS: &str = "500/5,000 stuck keys";
 
+/// The most keys that the admin API changes in one call.
+const BULK_KEYS_MAX: usize = 200;
+
 /// All that runs.
 #[derive(Default)]
 pub(super) struct Sites {
@@ -129,7 +132,7 @@ impl Site {
         Ok(numbers.map(|number| format!("order-{number}")).collect())
     }
 
-    /// Releases or resolves all stuck keys of `client`, with one list and one bulk call.
+    /// Releases or resolves all stuck keys of `client`, with one list and as few calls as possible.
     pub(super) async fn change_keys(
         &self,
         action: &str,
@@ -141,18 +144,20 @@ impl Site {
             let seen = json!({ "fence": key["fence"], "revision": key["revision"] });
             json!({ "identity": key["identity"], "seen": seen })
         };
-        let keys: Vec<_> =
-            list.json()["keys"].as_array().context("no keys")?.iter().map(target).collect();
-        let mut change = json!({ "keys": keys, "reason": "checked" });
-        if action == "resolve" {
-            change["status"] = 201.into();
-        }
+        let list = list.json();
 
-        let answer =
-            self.call(Request::post(&format!("/api/v1/keys/{action}")).json(&change)).await?;
-        let answer = answer.json();
-        let results = answer["results"].as_array().into_iter().flatten();
-        let changed = results.filter(|result| result["outcome"] == format!("{action}d")).count();
+        let mut changed = 0;
+        for keys in list["keys"].as_array().context("no keys")?.chunks(BULK_KEYS_MAX) {
+            let keys: Vec<_> = keys.iter().map(target).collect();
+            let mut change = json!({ "keys": keys, "reason": "checked" });
+            if action == "resolve" {
+                change["status"] = 201.into();
+            }
+            let request = Request::post(&format!("/api/v1/keys/{action}")).json(&change);
+            let answer = self.call(request).await?.json();
+            let results = answer["results"].as_array().into_iter().flatten();
+            changed += results.filter(|result| result["outcome"] == format!("{action}d")).count();
+        }
         ensure!(changed == count, "{action} has changed {changed} of {count} keys");
         Ok(())
     }
