@@ -52,7 +52,7 @@ pub(super) fn rows() -> Vec<Row> {
     for (name, path, expected) in [
         ("month", "/statistics?by=client&minutes=43200", "client-0"),
         ("report", "/report?client=client-0", "client-0"),
-        ("stored-errors", "/stored-errors", "400"),
+        ("stored-errors", "/stored-errors", "422"),
         ("outages", "/outages", "outages"),
         ("budgets", "/budgets", "budgets"),
         ("conflicts", "/conflicts", "{"),

@@ -55,7 +55,7 @@ fn reads(store: StoreKind) -> Vec<Row> {
         run(site, &format!("latchkey keys show {label}"), label).await
     });
     let preview = |script| command(store, script, "--previewed");
-    let rerun = preview("latchkey keys rerun --rule pay --status 400 --dry-run");
+    let rerun = preview("latchkey keys rerun --rule pay --status 422 --dry-run");
     let export = command(store, "latchkey audit --export", "resolve");
     vec![
         // Stuck keys are a reason to act, so the command fails.

@@ -43,7 +43,7 @@ pub(super) fn rows() -> Vec<Row> {
         ("overview", "/", "stuck"),
         ("open-keys", "/in-flight", "order-"),
         ("key", "/keys/{identity}", "order-"),
-        ("stored-errors", "/stored-errors", "400"),
+        ("stored-errors", "/stored-errors", "422"),
         ("requests", "/traffic", "pay"),
         ("rejections", "/conflicts", "Rejections"),
         ("duplicates", "/duplicates", "twice"),

@@ -46,7 +46,10 @@ pub(super) fn rows() -> Vec<Row> {
     }
 
     // Each script changes the rules twice, and so ends where it has begun.
-    let validate_twice = on_gateway(VALIDATE, "OK").times(2);
+    // With Latchkey in the file, Envoy would spend seconds on compiling the filter.
+    let validate =
+        "\"$ENVOY\" --mode validate --log-level off --config-yaml \"$(< envoy.yaml.bak)\"";
+    let validate_twice = on_gateway(validate, "OK").times(2);
     let job = Job("Envoy validates the file twice", validate_twice);
     let apply =
         on_gateway("latchkey apply longer.json; latchkey apply rules.json", "is now 604800");

@@ -100,7 +100,8 @@ impl Site {
             let client = format!("client-{part}");
             self.pay(&client, 500, KEYS_OF_A_KIND).await?;
             self.change_keys("resolve", &client, KEYS_OF_A_KIND).await?;
-            for status in [201, 201, 400, 500] {
+            // After a 400, Envoy would close the connection.
+            for status in [201, 201, 422, 500] {
                 self.pay(&client, status, KEYS_OF_A_KIND).await?;
             }
         }
