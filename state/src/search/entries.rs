@@ -8,7 +8,7 @@
 //! later moves each term to one of 256 sorted partitions, by the first byte of its hash (its
 //! *tag*).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::time::StoreTime;
 use sha2::{Digest as _, Sha256};
@@ -98,6 +98,11 @@ impl Partition {
         Self::sorted(tag[0])
     }
 
+    /// The index partition that has the entry with this `name`.
+    const fn of_entry(Name(name): Name) -> Self {
+        Self([name[0], name[1]])
+    }
+
     /// The cursor from which a scan returns this index partition's entries that expire at `until`
     /// or later.
     pub(super) fn start(self, until: StoreTime) -> Name {
@@ -139,7 +144,50 @@ impl IndexEntry {
 #[derive(Debug)]
 pub(super) struct Entries(pub(super) SideData);
 
+/// Reads the entries of several partitions, page by page.
+///
+/// The store's pages do not end with a partition. A page that begins in partition 3 and ends in
+/// partition 9 has all entries of 4 to 8, so those need no request of their own.
+pub(super) struct Scan<'a> {
+    entries: &'a Entries,
+    partitions: BTreeSet<Partition>,
+    /// Entries that expire earlier are left out.
+    since: StoreTime,
+    /// The cursor for the next page. `None` after the last one.
+    after: Option<Name>,
+}
+
+impl Scan<'_> {
+    /// The next page, which may be empty. `None` after the last one.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<IndexEntry>>, StoreError> {
+        let Some(after) = self.after.take() else { return Ok(None) };
+        let page = self.entries.0.store.list(Collection::Index, Some(after), CHUNK).await?;
+
+        if page.len() == CHUNK
+            && let Some((last, _)) = page.last()
+            && let Some(unfinished) = self.partitions.range(Partition::of_entry(*last)..).next()
+        {
+            self.after = Some(unfinished.start(self.since).max(*last));
+        }
+
+        let mut entries = Vec::new();
+        for (name, value) in page {
+            let entry = IndexEntry { name, value };
+            if self.partitions.contains(&Partition::of_entry(name)) && entry.until() >= self.since {
+                entries.push(entry);
+            }
+        }
+        Ok(Some(entries))
+    }
+}
+
 impl Entries {
+    /// Begins to read the entries of `partitions` that expire at `since` or later.
+    pub(super) fn scan(&self, partitions: BTreeSet<Partition>, since: StoreTime) -> Scan<'_> {
+        let after = partitions.first().map(|first| first.start(since));
+        Scan { entries: self, partitions, since, after }
+    }
+
     /// Up to `limit` entries of the search index that follow the cursor `after`, within the
     /// cursor's partition.
     pub(super) async fn list(
@@ -149,8 +197,7 @@ impl Entries {
     ) -> Result<Vec<IndexEntry>, StoreError> {
         let mut entries = Vec::new();
         for (name, value) in self.0.store.list(Collection::Index, Some(after), limit).await? {
-            let is_in_partition = name.0[..2] == after.0[..2];
-            if is_in_partition {
+            if Partition::of_entry(name) == Partition::of_entry(after) {
                 entries.push(IndexEntry { name, value });
             }
         }

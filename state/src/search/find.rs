@@ -10,7 +10,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::time::StoreTime;
 
 use super::SearchIndex;
-use super::entries::{CHUNK, Item, Partition, Tag, tag};
+use super::entries::{IndexEntry, Item, Partition, Tag, tag};
 use crate::StoreError;
 
 /// What a search reads at most: the search terms of about 400 million keys.
@@ -32,7 +32,7 @@ pub struct Indexed {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Coverage {
     Complete,
-    /// The search has reached [`READ_BYTES_MAX`], so further keys may match.
+    /// The search has read as many bytes as it may, so further keys may match.
     Truncated,
 }
 
@@ -68,11 +68,39 @@ impl SearchIndex {
         since: StoreTime,
         most: usize,
     ) -> Result<Indexed, StoreError> {
-        let tags: BTreeSet<_> = names.iter().map(|name| tag(name)).collect();
+        let mut found = self.find_all(&[names.to_vec()], since, most).await?;
+        Ok(found.pop().unwrap_or_default())
+    }
 
-        let mut matches = Matches::default();
-        let coverage = self.visit(&tags, since, |item| matches.add(item, most)).await?;
-        Ok(matches.indexed(most, coverage))
+    /// What [`find`](Self::find) returns for the names of each of `searches`, with one pass over
+    /// the index.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn find_all(
+        &self,
+        searches: &[Vec<&str>],
+        since: StoreTime,
+        most: usize,
+    ) -> Result<Vec<Indexed>, StoreError> {
+        let mut searches_by_tag = BTreeMap::<Tag, Vec<usize>>::new();
+        for (search, names) in searches.iter().enumerate() {
+            for name in names {
+                searches_by_tag.entry(tag(name)).or_default().push(search);
+            }
+        }
+        let tags = searches_by_tag.keys().copied().collect();
+
+        let mut matches: Vec<_> = searches.iter().map(|_| Matches::default()).collect();
+        let add = |item: &Item| {
+            for search in &searches_by_tag[&item.tag()] {
+                matches[*search].add(item, most);
+            }
+        };
+        // Each search may read as much as it could alone, so that it finds the same keys.
+        let bytes_max = READ_BYTES_MAX.saturating_mul(searches.len());
+        let coverage = self.visit_within(bytes_max, &tags, since, add).await?;
+        Ok(matches.iter().map(|matches| matches.indexed(most, coverage)).collect())
     }
 
     /// Searches the completed keys for each search term in `names` separately. An empty term
@@ -104,6 +132,17 @@ impl SearchIndex {
         &self,
         tags: &BTreeSet<Tag>,
         since: StoreTime,
+        add: impl FnMut(&Item),
+    ) -> Result<Coverage, StoreError> {
+        self.visit_within(READ_BYTES_MAX, tags, since, add).await
+    }
+
+    /// The same, but stops once it has read `bytes_max`.
+    async fn visit_within(
+        &self,
+        bytes_max: usize,
+        tags: &BTreeSet<Tag>,
+        since: StoreTime,
         mut add: impl FnMut(&Item),
     ) -> Result<Coverage, StoreError> {
         if tags.is_empty() {
@@ -119,27 +158,22 @@ impl SearchIndex {
             }
         }
 
-        let sorted: BTreeSet<Partition> = tags.iter().copied().map(Partition::of_tag).collect();
+        let unsorted = BTreeSet::from([Partition::UNSORTED]);
+        let sorted = tags.iter().copied().map(Partition::of_tag).collect();
         let mut read_bytes = 0;
-        for partition in [Partition::UNSORTED].into_iter().chain(sorted) {
-            let mut after = partition.start(since);
-            while read_bytes < READ_BYTES_MAX {
-                let entries = self.entries.list(after, CHUNK).await?;
-
-                for entry in &entries {
-                    after = entry.name;
-                    read_bytes += entry.value.bytes.len();
-                    for item in entry.items().filter(|item| tags.contains(&item.tag())) {
-                        add(&item);
-                    }
-                }
-
-                if entries.len() < CHUNK {
-                    break;
+        for partitions in [unsorted, sorted] {
+            let mut scan = self.entries.scan(partitions, since);
+            while read_bytes < bytes_max
+                && let Some(entries) = scan.next().await?
+            {
+                read_bytes += entries.iter().map(|entry| entry.value.bytes.len()).sum::<usize>();
+                let items = entries.iter().flat_map(IndexEntry::items);
+                for item in items.filter(|item| tags.contains(&item.tag())) {
+                    add(&item);
                 }
             }
         }
 
-        Ok(if read_bytes >= READ_BYTES_MAX { Coverage::Truncated } else { Coverage::Complete })
+        Ok(if read_bytes >= bytes_max { Coverage::Truncated } else { Coverage::Complete })
     }
 }

@@ -77,6 +77,15 @@ async fn the_search_index_packs_its_terms_into_pages_and_drops_them_when_they_ex
     for key in 0..=255 {
         assert_eq!(found(&world, &format!("Bücher {key}")).await, [identity(key)]);
     }
+    // A search for several names skips the pages between theirs.
+    for step in [1, 7, 100] {
+        let keys: Vec<u8> = (0..=255).step_by(step).collect();
+        let labels: Vec<_> = keys.iter().map(|key| format!("Bücher {key}")).collect();
+        let searches: Vec<_> = labels.iter().map(|label| vec![label.as_str()]).collect();
+        let all = driver.bookkeeping().search.find_all(&searches, world.now(), 50).await.unwrap();
+        let found: Vec<_> = all.into_iter().map(|indexed| indexed.identities).collect();
+        assert_eq!(found, Vec::from_iter(keys.into_iter().map(|key| [identity(key)])));
+    }
     assert!(
         driver.bookkeeping().search.find(&[&subject().key], world.now(), 50).await.unwrap().more
     );
