@@ -75,6 +75,7 @@ fn routes() -> OpenApiRouter<Arc<Admin>> {
     let api = OpenApiRouter::new()
         .routes(routes!(list::list))
         .routes(routes!(find::find))
+        .routes(routes!(find::find_many))
         .routes(routes!(keys::detail::show))
         .routes(routes!(keys::responses::open_response))
         .routes(routes!(operations::bulk_release))

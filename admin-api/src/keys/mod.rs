@@ -18,12 +18,10 @@ pub(crate) mod operations;
 pub(crate) mod questions;
 mod record;
 mod redact;
-mod reported;
 pub(crate) mod responses;
 mod secret;
 mod timeline;
 mod tries;
-mod unindexed;
 pub(crate) mod view;
 
 /// How many keys are read at once. Records may hold large responses.

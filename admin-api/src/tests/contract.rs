@@ -30,6 +30,7 @@ fn body(path: &str) -> Option<Value> {
     let identity = identity(KEY).to_hex();
     Some(match path {
         "/keys/find" => json!({ "text": KEY }),
+        "/keys/find-many" => json!({ "texts": [KEY], "identities": [identity] }),
         "/keys/release" => {
             json!({ "keys": [{ "identity": identity, "seen": seen }], "reason": "a test" })
         }
@@ -94,8 +95,13 @@ fn operations() -> Vec<Operation> {
 
 impl Operation {
     fn changes(&self) -> bool {
-        let reads =
-            ["/keys/find", "/stored-errors/preview", "/keys/{identity}/response", "/session"];
+        let reads = [
+            "/keys/find",
+            "/keys/find-many",
+            "/stored-errors/preview",
+            "/keys/{identity}/response",
+            "/session",
+        ];
         self.method != "GET" && !reads.contains(&self.path.as_str())
     }
 

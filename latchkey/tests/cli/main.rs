@@ -1,5 +1,6 @@
 //! The commands for operators, against a server with a SQLite store.
 
+mod many_names;
 mod newer_server;
 mod night;
 mod orders;

@@ -32,6 +32,24 @@ impl SearchIndex {
         Ok(stored.and_then(Stored::record).map(|record| (identity, record)))
     }
 
+    /// Those of `names` under which the store has a record or a pointer. They must be distinct. It
+    /// takes one round trip.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn existing(&self, names: &[Identity]) -> Result<Vec<Identity>, StoreError> {
+        let names: Vec<_> = names.iter().map(|Identity(name)| Name(*name)).collect();
+        let values = self.side_data().values(Collection::Records, &names).await;
+
+        let mut existing = Vec::new();
+        for (Name(name), value) in names.into_iter().zip(values) {
+            if value?.is_some() {
+                existing.push(Identity(name));
+            }
+        }
+        Ok(existing)
+    }
+
     /// Reads a key's record, or the pointer stored in its place. Returns an expired pointer too:
     /// the order that it points to may still include the key.
     async fn stored(&self, Identity(name): Identity) -> Result<Option<Stored>, StoreError> {

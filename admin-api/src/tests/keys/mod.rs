@@ -5,6 +5,7 @@ pub(crate) mod asking;
 pub(crate) mod doubts;
 pub(crate) mod failures;
 mod headlines;
+mod many_names;
 pub(crate) mod operations;
 mod orders;
 pub(crate) mod proposals;

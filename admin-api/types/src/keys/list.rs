@@ -12,6 +12,9 @@ use crate::text::{count, quoted};
 /// The maximum of keys on a page.
 pub const PAGE_MAX: usize = 10_000;
 
+/// The most texts and identities that one request finds, together.
+pub const FIND_MANY_MAX: usize = 200;
+
 /// Which keys are listed, and in which order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
@@ -208,6 +211,38 @@ pub struct FoundKeys {
     /// Whether other keys may match too. Name a client, or type more of the name.
     #[serde(default)]
     pub more: bool,
+    /// The store's time, in µs since the Unix epoch.
+    pub now_us: u64,
+}
+
+/// Finds the keys for several names at once: up to 200 texts and identities together.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct FindManyKeys {
+    /// Texts to search for, each like the `text` of `POST /keys/find`.
+    #[cfg_attr(feature = "openapi", schema(max_items = 200))]
+    pub texts: Vec<String>,
+    /// Whole identities, which need no search. `client` and `namespace` do not apply to them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(max_items = 200))]
+    pub identities: Vec<String>,
+    /// Search only the keys of this client. Empty for anonymous clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+    /// Search only the keys of this namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+}
+
+/// The keys that were found for several names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct FoundManyKeys {
+    /// One result for each of `texts`, in their order.
+    pub results: Vec<FoundKeys>,
+    /// The keys of those `identities` that exist.
+    pub keys: Vec<KeySummary>,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
 }

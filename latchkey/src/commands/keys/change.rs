@@ -260,11 +260,16 @@ fn send_in_chunks(
                 return Err(unknown_if_unreachable(failure));
             }
         }
-        if keys.len() > BULK_MAX {
-            print_aside(&format!("{} of {} keys\n", results.len(), keys.len()));
-        }
+        print_progress(results.len(), keys.len());
     }
     Ok(results)
+}
+
+/// Says how far a change has come, if it takes several calls.
+pub(super) fn print_progress(done: usize, all: usize) {
+    if all > BULK_MAX {
+        print_aside(&format!("{done} of {all} keys\n"));
+    }
 }
 
 /// The keys to change.

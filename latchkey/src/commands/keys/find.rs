@@ -5,7 +5,9 @@ use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use latchkey_api::keys::list::{FindKeys, FoundKeys, KeyPage, KeyQuery, PAGE_MAX};
+use latchkey_api::keys::list::{
+    FIND_MANY_MAX, FindKeys, FindManyKeys, FoundKeys, FoundManyKeys, KeyPage, KeyQuery, PAGE_MAX,
+};
 use latchkey_api::keys::{KeyDetail, KeySummary, is_identity};
 use latchkey_api::problem::Code;
 
@@ -92,11 +94,15 @@ fn find_one(
     of_client: Option<&str>,
     lookup: Lookup,
 ) -> Result<(KeySummary, u64), Failure> {
-    let needs_whole_name = lookup == Lookup::Whole;
     let text = terminal::name_or_input(name)?;
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
     let found = search(client, &query, lookup)?;
+    Ok((only_key(name, &found, lookup)?, found.now_us))
+}
 
+/// The one key that was `found` for `name`.
+fn only_key(name: &str, found: &FoundKeys, lookup: Lookup) -> Result<KeySummary, Failure> {
+    let needs_whole_name = lookup == Lookup::Whole;
     match found.keys.as_slice() {
         [] if found.more => Err(Failure::NotDone(format!(
             "Key not found: {}. The store has more keys than a search looks at, so it may exist. \
@@ -115,8 +121,8 @@ fn find_one(
             text::shown(key.name()),
             key.identity,
         ))),
-        [key] if found.exact || !needs_whole_name => Ok((key.clone(), found.now_us)),
-        _ => Err(refuse_ambiguous(&found)),
+        [key] if found.exact || !needs_whole_name => Ok(key.clone()),
+        _ => Err(refuse_ambiguous(found)),
     }
 }
 
@@ -177,21 +183,63 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Fail
         return Err(Failure::Usage(why.to_owned()));
     }
 
+    let of_client = filters.client.as_deref();
+    let selection = match names.as_slice() {
+        [name] => one_named(client, name, of_client)?,
+        _ => all_named(client, names, of_client)?,
+    };
+    terminal::check_no_key_is_left(names)?;
+    Ok(selection)
+}
+
+fn one_named(client: &Client, name: &str, of_client: Option<&str>) -> Result<Selection, Failure> {
+    let (key, now_us) = if is_identity(name) {
+        let detail = detail(client, name, None)?.body;
+        (detail.summary, detail.now_us)
+    } else {
+        find_one(client, name, of_client, Lookup::Whole)?
+    };
+    Ok(Selection { keys: vec![key], now_us, more: false })
+}
+
+/// The key of each name, in their order and without repeats. Fails at the first name that has no
+/// key, or several.
+fn all_named(
+    client: &Client,
+    names: &[String],
+    of_client: Option<&str>,
+) -> Result<Selection, Failure> {
     let mut selection = Selection { keys: Vec::new(), now_us: 0, more: false };
-    for name in names {
-        let (key, now_us) = if is_identity(name) {
-            let detail = detail(client, name, None)?.body;
-            (detail.summary, detail.now_us)
-        } else {
-            find_one(client, name, filters.client.as_deref(), Lookup::Whole)?
-        };
-        selection.now_us = now_us;
-        if selection.keys.iter().all(|known| known.identity != key.identity) {
-            selection.keys.push(key);
+    for chunk in names.chunks(FIND_MANY_MAX) {
+        let mut query =
+            FindManyKeys { client: of_client.map(str::to_owned), ..FindManyKeys::default() };
+        for name in chunk {
+            if is_identity(name) {
+                query.identities.push(name.clone());
+            } else {
+                query.texts.push(terminal::name_or_input(name)?);
+            }
+        }
+        let found: FoundManyKeys = client.post("/keys/find-many", &query)?;
+
+        let mut results = found.results.iter();
+        for name in chunk {
+            let key = if is_identity(name) {
+                found.keys.iter().find(|key| key.identity.eq_ignore_ascii_case(name)).cloned()
+            } else {
+                results.next().map(|result| only_key(name, result, Lookup::Whole)).transpose()?
+            };
+            selection.keys.push(key.ok_or_else(|| not_found(name))?);
+        }
+
+        selection.now_us = found.now_us;
+        if names.len() > FIND_MANY_MAX {
+            print_aside(&format!("Found {} of {} names\n", selection.keys.len(), names.len()));
         }
     }
 
-    terminal::check_no_key_is_left(names)?;
+    let mut identities = HashSet::new();
+    selection.keys.retain(|key| identities.insert(key.identity.clone()));
     Ok(selection)
 }
 

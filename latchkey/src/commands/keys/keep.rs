@@ -6,7 +6,7 @@ use latchkey_api::keys::operations::{BULK_MAX, BulkOperated, OperationOutcome, S
 use latchkey_api::keys::requests::{listing, requests_of};
 use latchkey_api::keys::retention::{BulkKeep, KEEP_DAYS_DEFAULT, KEEP_DAYS_MAX};
 
-use super::change::{report, unknown_if_unreachable};
+use super::change::{print_progress, report, unknown_if_unreachable};
 use super::find;
 use super::find::{Selection, Which};
 use super::key_table::table;
@@ -62,6 +62,7 @@ pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Resu
                 return Err(unknown_if_unreachable(failure));
             }
         }
+        print_progress(results.len(), keys.len());
     }
     report(&results, change.server.json);
 

@@ -131,13 +131,18 @@ fn remedy(code: Code, subcode: Option<&str>) -> Option<&'static str> {
             "If the server has a base path (admin_base_path), add it to --server: \
              http://host:7072/base.",
         ),
+        // Also for a new endpoint such as `POST /keys/find-many`, which an older server takes for
+        // `GET /keys/{identity}`.
+        Code::MethodNotAllowed => Some(
+            "The server is probably older than this command line, and lacks this request. Upgrade \
+             the server.",
+        ),
         Code::WrongHost => Some("Or use one of those names in --server."),
         Code::StoreUnavailable => Some("`latchkey gateways` and `latchkey me` still work."),
         Code::BadRequest
         | Code::NotFound
         | Code::ReadOnly
         | Code::CrossOrigin
-        | Code::MethodNotAllowed
         | Code::NoSecret
         | Code::TooLarge
         | Code::UnsupportedMediaType
@@ -169,6 +174,7 @@ mod tests {
         for (code, subcode, detail, has_advice) in [
             ("unauthenticated", Some(UNUSABLE_TOKEN), "Any text.", false),
             ("forbidden", None, "Any text.", true),
+            ("method-not-allowed", None, "Any text.", true),
             ("not-found", Some(NO_SUCH_PAGE), "Any text.", true),
             ("not-found", None, "No such key.", false),
         ] {

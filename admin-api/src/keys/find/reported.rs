@@ -4,13 +4,13 @@
 //! with its latest keys and with examples of its rejected requests.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
-use latchkey_api::keys::list::FindKeys;
 use latchkey_api::statistics::{By, HISTORY_MINUTES};
 use latchkey_core::key::identity::Identity;
 use latchkey_state::reports::client_reports::History;
 
+use super::terms::{Filter, SearchTerms};
 use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
@@ -19,29 +19,44 @@ use crate::statistics::MINUTES_MAX;
 /// The most reports that are read at once to find a request's id.
 const CLIENTS_MAX: usize = 1_000;
 
-/// The latest keys and the rejected keys of the client `name`. `None` if that client has no report.
-pub(super) async fn of_client(
+/// For each of `searches`, the latest keys and the rejected keys of the client with that name.
+/// `None` if that client has no report.
+pub(super) async fn of_clients(
     admin: &Admin,
     scope: &Scope,
-    name: &str,
-) -> ApiResult<Option<BTreeSet<Identity>>> {
-    let history = histories(admin, scope, &[name.as_bytes()]).await?.pop().unwrap_or_default();
-    let rejected = history.examples.values().flatten().map(|example| &example.identity);
-    let identities =
-        history.latest.iter().chain(rejected).filter_map(|hex| Identity::from_hex(hex));
-    Ok((!history.days.is_empty()).then(|| identities.collect()))
+    searches: &[&SearchTerms<'_>],
+) -> ApiResult<Vec<Option<BTreeSet<Identity>>>> {
+    // The store takes each name only once in a request.
+    let names: BTreeSet<_> = searches.iter().map(|terms| terms.text.as_bytes()).collect();
+    let names = Vec::from_iter(names);
+
+    let mut by_name = HashMap::<&[u8], BTreeSet<Identity>>::new();
+    for (name, history) in names.iter().zip(histories(admin, scope, &names).await?) {
+        if history.days.is_empty() {
+            continue;
+        }
+        let rejected = history.examples.values().flatten().map(|example| &example.identity);
+        let identities = history.latest.iter().chain(rejected);
+        by_name.insert(name, identities.filter_map(|hex| Identity::from_hex(hex)).collect());
+    }
+    Ok(searches.iter().map(|terms| by_name.get(terms.text.as_bytes()).cloned()).collect())
 }
 
-/// The keys for which a request with the wanted id was rejected.
+/// For each of `searches`, the keys for which a request with that id was rejected.
 ///
 /// An index of these ids would grow with each retry. So this reads the reports of the clients that
 /// had rejections.
-pub(super) async fn of_rejected_request(
+pub(super) async fn of_rejected_requests(
     admin: &Admin,
-    scope: &Scope,
-    query: &FindKeys,
-) -> ApiResult<BTreeSet<Identity>> {
-    let mut clients: BTreeSet<String> = query.client.iter().cloned().collect();
+    filter: &Filter,
+    searches: &[&SearchTerms<'_>],
+) -> ApiResult<Vec<BTreeSet<Identity>>> {
+    if searches.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let scope = &filter.scope;
+    let mut clients: BTreeSet<String> = filter.client.iter().cloned().collect();
     if clients.is_empty() {
         // The statistics say which clients had rejections, but reach the store a second later than
         // the reports. So write them now. If that fails, the next regular flush does it.
@@ -60,16 +75,18 @@ pub(super) async fn of_rejected_request(
     }
 
     let clients: Vec<_> = clients.iter().map(String::as_bytes).collect();
-    let mut identities = BTreeSet::new();
+    let mut by_id = HashMap::<String, BTreeSet<Identity>>::new();
     for history in histories(admin, scope, &clients).await? {
         for example in history.examples.values().flatten() {
-            let mut ids = example.earlier_request_ids.iter().chain([&example.request_id]);
-            if ids.any(|id| id.eq_ignore_ascii_case(query.text.trim())) {
+            for id in example.earlier_request_ids.iter().chain([&example.request_id]) {
+                let identities = by_id.entry(id.to_ascii_lowercase()).or_default();
                 identities.extend(Identity::from_hex(&example.identity));
             }
         }
     }
-    Ok(identities)
+
+    let ids = searches.iter().map(|terms| terms.text.to_ascii_lowercase());
+    Ok(ids.map(|id| by_id.get(&id).cloned().unwrap_or_default()).collect())
 }
 
 async fn histories(admin: &Admin, scope: &Scope, clients: &[&[u8]]) -> ApiResult<Vec<History>> {
