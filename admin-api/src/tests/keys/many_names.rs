@@ -142,7 +142,7 @@ async fn each_text_finds_what_it_finds_alone() {
         ("label-of-indexed", 1, true),
         ("request-of-held-too", 2, true),
         ("unindexed", 2, true),
-        ("of-held", 2, false),
+        ("of-held", 3, false),
         ("globex", 1, false),
         ("unknown", 0, false),
         ("held", 1, true),
