@@ -140,8 +140,15 @@ fn proxy(server: &Server, response: String) -> String {
             let mut stream = stream.unwrap();
             let mut request = vec![0; 16 << 10];
             let length = stream.read(&mut request).unwrap();
-            let request = String::from_utf8(request[..length].to_vec()).unwrap();
-            if request.starts_with("POST ") {
+            let mut request = String::from_utf8(request[..length].to_vec()).unwrap();
+            if request.starts_with("POST /api/v1/keys/find") {
+                // A search only reads. Its JSON body may arrive after the head.
+                while !request.ends_with('}') {
+                    let mut byte = [0];
+                    stream.read_exact(&mut byte).unwrap();
+                    request.push(char::from(byte[0]));
+                }
+            } else if request.starts_with("POST ") {
                 stream.write_all(response.as_bytes()).unwrap();
                 // The body may arrive after the head. Closing with unread bytes would reset the connection.
                 let _closed = stream.shutdown(Shutdown::Write);
