@@ -99,7 +99,12 @@ impl Document {
         match source.take(BYTES_MAX + 1).read_to_string(&mut text) {
             Err(error) => Err(InputError::whole(&name, error.to_string())),
             Ok(length) if length as u64 > BYTES_MAX => {
-                Err(InputError::whole(&name, format!("larger than {BYTES_MAX} bytes")))
+                let reason = format!(
+                    "it is larger than {} MiB. Pass only the files or the parts of a dump that \
+                     have the guarded listeners. See docs/limits.md#envoys-files",
+                    BYTES_MAX >> 20
+                );
+                Err(InputError::whole(&name, reason))
             }
             Ok(_) => Ok(Self { name, text }),
         }

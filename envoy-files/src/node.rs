@@ -8,8 +8,9 @@
 //! A *reader* is any code that asks a `Node` for a value. A parameter `fields` is a dotted path,
 //! such as `route.timeout`.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use serde_json::Value;
 
@@ -33,32 +34,77 @@ pub(crate) enum Expected {
 /// The paths of the values that readers could not read.
 pub(crate) type Unreadable = RefCell<BTreeMap<String, Expected>>;
 
+/// See [`Node::id`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct NodeId(usize);
+
 /// A value and its path in the document.
 #[derive(Clone, Debug)]
 pub(crate) struct Node<'a> {
     value: &'a Value,
-    path: String,
+    /// `None` for the root.
+    path: Option<Rc<Path<'a>>>,
     unreadable: Option<&'a Unreadable>,
+}
+
+/// The way to a value. Few paths are ever shown, so the text is made on demand.
+#[derive(Debug)]
+struct Path<'a> {
+    parent: Option<Rc<Self>>,
+    member: Member<'a>,
+    text: OnceCell<String>,
+}
+
+#[derive(Debug)]
+enum Member<'a> {
+    Field(&'a str),
+    Item(usize),
+}
+
+impl Path<'_> {
+    fn text(&self) -> &str {
+        self.text.get_or_init(|| {
+            let parent = self.parent.as_deref().map_or("", Self::text);
+            match self.member {
+                Member::Field(name) => join(parent, name),
+                Member::Item(index) => format!("{parent}[{index}]"),
+            }
+        })
+    }
 }
 
 impl<'a> Node<'a> {
     pub(crate) const fn root(value: &'a Value) -> Self {
-        Self { value, path: String::new(), unreadable: None }
+        Self { value, path: None, unreadable: None }
     }
 
     /// A root that notes what its readers cannot read.
     pub(crate) const fn noting(value: &'a Value, unreadable: &'a Unreadable) -> Self {
-        Self { value, path: String::new(), unreadable: Some(unreadable) }
+        Self { value, path: None, unreadable: Some(unreadable) }
     }
 
-    const fn child(&self, value: &'a Value, path: String) -> Self {
-        Self { value, path, unreadable: self.unreadable }
+    fn child(&self, value: &'a Value, member: Member<'a>) -> Self {
+        let path = Path { parent: self.path.clone(), member, text: OnceCell::new() };
+        Self { value, path: Some(Rc::new(path)), unreadable: self.unreadable }
     }
 
     fn note(&self, expected: Expected) {
         if let Some(unreadable) = self.unreadable {
-            unreadable.borrow_mut().insert(self.path.clone(), expected);
+            unreadable.borrow_mut().insert(self.path().to_owned(), expected);
         }
+    }
+
+    /// Runs a reader that only builds an index, and so notes nothing. `None` if the reader meets a
+    /// value that it cannot read.
+    pub(crate) fn peek<T>(&self, read: impl FnOnce(&Node<'_>) -> T) -> Option<T> {
+        let unreadable = Unreadable::default();
+        let result = read(&Node::noting(self.value, &unreadable));
+        unreadable.take().is_empty().then_some(result)
+    }
+
+    /// Tells this value from all others in its document.
+    pub(crate) fn id(&self) -> NodeId {
+        NodeId(std::ptr::from_ref(self.value).addr())
     }
 
     /// Passes on what a reader has made of this value, and notes if that is nothing.
@@ -71,12 +117,12 @@ impl<'a> Node<'a> {
 
     /// Its path in the document.
     pub(crate) fn path(&self) -> &str {
-        &self.path
+        self.path.as_deref().map_or("", Path::text)
     }
 
     /// The path of a field, which may be missing.
     pub(crate) fn path_of(&self, field: &str) -> String {
-        if self.path.is_empty() { field.to_owned() } else { format!("{}.{field}", self.path) }
+        join(self.path(), field)
     }
 
     pub(crate) const fn value(&self) -> &'a Value {
@@ -85,7 +131,10 @@ impl<'a> Node<'a> {
 
     /// A nested field, as `route.retry_policy`.
     pub(crate) fn at(&self, fields: &str) -> Option<Self> {
-        fields.split('.').try_fold(self.clone(), |node, field| node.get(field))
+        match fields.split_once('.') {
+            Some((field, rest)) => self.get(field)?.at(rest),
+            None => self.get(fields),
+        }
     }
 
     /// A field, in snake case or in the camel case of protobuf's JSON.
@@ -93,11 +142,16 @@ impl<'a> Node<'a> {
         if self.value.as_str().is_some_and(has_placeholder) {
             self.note(Expected::Map);
         }
-        let camel = lower_camel(field);
-        let (field, value) = [field, camel.as_str()]
-            .into_iter()
-            .find_map(|name| self.value.get(name).map(|value| (name, value)))?;
-        (!value.is_null()).then(|| self.child(value, self.path_of(field)))
+        let fields = self.value.as_object()?;
+        let (name, value) = fields
+            .get_key_value(field)
+            .or_else(|| fields.iter().find(|(name, _)| is_in_camel_case(name, field)))?;
+        (!value.is_null()).then(|| self.child(value, Member::Field(name)))
+    }
+
+    /// One item of this list.
+    pub(crate) fn item(&self, index: usize) -> Option<Self> {
+        Some(self.child(self.value.get(index)?, Member::Item(index)))
     }
 
     /// The items of a list in this field.
@@ -114,7 +168,7 @@ impl<'a> Node<'a> {
     /// The items of this list.
     pub(crate) fn list(&self) -> Vec<Self> {
         let items = self.read(Expected::List, self.value.as_array()).into_iter().flatten();
-        let item = |(index, value)| self.child(value, format!("{}[{index}]", self.path));
+        let item = |(index, value)| self.child(value, Member::Item(index));
         items.enumerate().map(item).collect()
     }
 
@@ -123,7 +177,7 @@ impl<'a> Node<'a> {
         let Some(map) = self.at(field) else { return Vec::new() };
         let entries = map.read(Expected::Map, map.value.as_object()).into_iter().flatten();
         let entry = |(name, value): (&'a String, &'a Value)| {
-            (name.as_str(), map.child(value, format!("{}.{name}", map.path)))
+            (name.as_str(), map.child(value, Member::Field(name)))
         };
         entries.map(entry).collect()
     }
@@ -214,6 +268,18 @@ impl<'a> Node<'a> {
     }
 }
 
+fn join(path: &str, field: &str) -> String {
+    if path.is_empty() { field.to_owned() } else { [path, field].join(".") }
+}
+
+/// Whether `name` is [`lower_camel`] of `field`. Most names differ in their first letters.
+fn is_in_camel_case(name: &str, field: &str) -> bool {
+    name.len() < field.len()
+        && name.as_bytes().first() == field.as_bytes().first()
+        && name.contains(|letter: char| !letter.is_ascii_lowercase() && letter != '_')
+        && name == lower_camel(field)
+}
+
 /// Whether a template still has to fill in a part of this text, as in `${HOST}` or `$HOST`.
 pub(crate) fn has_placeholder(text: &str) -> bool {
     // After `$`, a variable begins with two capitals or underscores. So `$1` is not a variable.
@@ -223,8 +289,10 @@ pub(crate) fn has_placeholder(text: &str) -> bool {
             start.iter().all(|sign| sign.is_ascii_uppercase() || *sign == b'_')
         })
     };
-    PLACEHOLDERS.iter().any(|start| text.contains(start))
-        || text.split('$').skip(1).any(is_variable)
+    let has_sign = text.bytes().any(|byte| matches!(byte, b'$' | b'{' | b'<'));
+    has_sign
+        && (PLACEHOLDERS.iter().any(|start| text.contains(start))
+            || text.split('$').skip(1).any(is_variable))
 }
 
 fn number(value: &Value) -> Option<u64> {

@@ -12,7 +12,9 @@ use latchkey_core::config::{Config, Host, Match, NO_RULE, Rule, Target};
 
 use super::parts::{self, Renamed, Values};
 use super::{Lint, Report, Version};
-use crate::read::{Choice, Handling, Overlap, Route, Routing, examples, handling, handlings};
+use crate::read::{
+    Choice, Handling, Overlap, Route, Routing, Starts, examples, handling, handlings,
+};
 
 /// Stands for the hosts that no rule and no route names.
 const OTHER_HOST: &str = "";
@@ -188,11 +190,15 @@ fn for_each_request<'a>(
     for host in &hosts {
         let routes =
             routings.map(|side| side.map(|routing| routing.of_host(host)).unwrap_or_default());
+        let sides = routes.map(|routes| {
+            let starts: Starts = routes.iter().map(|route| route.start).collect();
+            (routes, starts)
+        });
         for path in &paths {
-            let mut routes = routes.clone();
-            for side in &mut routes {
-                side.retain(|route| route.has_path(path));
-            }
+            let routes = sides.each_ref().map(|(routes, starts)| {
+                let near = starts.before(path).into_iter().map(|position| routes[position]);
+                Vec::from_iter(near.filter(|route| route.has_path(path)))
+            });
             // Without a route, no request reached the upstream.
             if routings[0].is_some() && routes[0].is_empty() {
                 continue;

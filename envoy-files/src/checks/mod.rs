@@ -10,7 +10,6 @@ mod admin;
 mod buffers;
 mod certificate;
 mod clusters;
-mod frames;
 mod headers;
 mod identity;
 mod inner;
@@ -31,7 +30,6 @@ mod timeouts;
 use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
 pub(crate) use self::buffers::{BUFFER, BUFFER_DEFAULT_BYTES, ROUTE_BUFFERS, route_buffer_bytes};
-pub(crate) use self::frames::{FRAMES, FRAMES_DEFAULT, FRAMES_FOR_WINDOW, missing_frames};
 pub(crate) use self::identity::{
     CERTIFICATE_HEADER, DECLARE, EARLY, SAME_CLIENTS, SET_BY, collect, computes_names,
     declared_proxy, headers_to_remove, is_always_removed, is_removed_early, is_written_by_filter,
@@ -42,6 +40,9 @@ pub(crate) use self::order::is_authentication;
 pub(crate) use self::paths::Widening;
 pub(crate) use self::repeats::Retries;
 pub(crate) use self::replies::{OWN_REPLIES, mappers_for_our_replies};
+pub(crate) use self::responses::frames::{
+    FRAMES, FRAMES_DEFAULT, FRAMES_FOR_WINDOW, missing_frames,
+};
 pub(crate) use self::timeouts::{MARGIN_MS, STREAM_IDLE_DEFAULT_MS};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
@@ -183,7 +184,7 @@ fn check_as_enforced(case: &Case<'_>, found: &mut Findings) {
     protocols::check(case, found);
     rejections::check(case, found);
     buffers::check(case, found);
-    frames::check(case, found);
+    responses::frames::check(case, found);
     replies::check(case, found);
     markers::check(case, found);
     responses::losses::check(case, found);

@@ -49,10 +49,10 @@ impl Widening {
         script";
 
     pub(crate) fn all<'a>(gateway: &Gateway<'a>, manager: &Manager<'a>, rule: &Rule) -> Vec<Self> {
-        let mut routes = gateway.all_routes(manager).unwrap_or_default();
-        routes.retain(|route| {
-            !rule.matches.paths.is_empty() && route.node.text(RULE) == Some(&rule.name)
-        });
+        if rule.matches.paths.is_empty() {
+            return Vec::new();
+        }
+        let routes = gateway.routes_naming(manager, rule);
         routes.iter().filter_map(|route| Self::of(route, rule)).collect()
     }
 

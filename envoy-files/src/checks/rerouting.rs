@@ -128,10 +128,7 @@ fn by_latchkey(
     let takes_route = |rule: &Rule| {
         // A direct rule leaves a route without a cluster to the router too.
         (rule.execute == Execute::Attached || (is_direct(rule) && !route.forwards()))
-            && case
-                .routes(rule)
-                .iter()
-                .any(|rule_route| rule_route.node.path() == route.node.path())
+            && case.routes(rule).iter().any(|rule_route| rule_route.node.id() == route.node.id())
     };
 
     // `is_forged`: the header is one of Latchkey's own, which no client may send.

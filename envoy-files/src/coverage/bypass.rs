@@ -3,34 +3,35 @@
 //! rewrites `/old/payments` to that path.
 //!
 //! It works on the example requests that each route has taken (`Probed::taken`). `open` is a route
-//! that lets some examples pass without a rule, and `guarded` one on which some have a rule.
+//! that lets some examples pass without a rule, and `guarded` one on which some have a rule. Both are
+//! found by their service and by the paths that it gets, so that not all pairs need comparing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::config::{NO_RULE, Rule};
 
-use super::budget::{Budget, REQUEST_STEPS};
-use super::listener::{Listener, Probed, Request, RouteVerdict, VirtualHost, starts_alike};
-use super::upstream::Rewrite;
+use super::budget::Budget;
+use super::forwarding::{Forwarding, forwardings};
+use super::listener::{Listener, Request};
 use crate::finding::Findings;
 use crate::lint::Lint;
-use crate::node::Node;
-use crate::read::{Gateway, RULE, lb_endpoints};
+use crate::read::{Gateway, Starts, in_order};
 
-/// A route that forwards requests upstream, with its path rewrite and the services that it leads
-/// to.
-struct Forwarding<'r> {
-    listener: &'r Listener<'r>,
-    host: &'r VirtualHost<'r>,
-    /// The route's position in its virtual host.
-    index: usize,
-    route: &'r Probed<'r>,
-    rewrite: Rewrite<'r>,
-    /// The names of its clusters, and their addresses.
-    services: BTreeSet<String>,
-    /// Whether the path alone chooses the rule: the route has no rewrite and names no rule, and no
-    /// rule lists hosts.
-    is_by_path: bool,
+/// The guarded routes that lead to one service. A route is its position among all forwarding routes.
+#[derive(Default)]
+struct Service<'f> {
+    first_route: usize,
+    /// Whether all routes decide like the first.
+    decides_alike: bool,
+    routes_by_start: Starts,
+    /// The methods of the guarded examples.
+    methods: BTreeSet<&'f str>,
+    /// Each upstream path of a guarded example with its routes, in the order of its first route.
+    paths: Vec<(&'f str, Vec<usize>)>,
+    /// Positions in `paths`.
+    paths_by_start: Starts,
+    /// Upstream paths that no route has turned out to guard.
+    unguarded_paths: BTreeSet<&'f str>,
 }
 
 /// Two requests that the service cannot tell apart by their method and path.
@@ -38,6 +39,16 @@ struct Bypass<'r> {
     rule: &'r Rule,
     guarded: Request<'r>,
     unguarded: Request<'r>,
+}
+
+/// Looks for the bypass of one open route that we report: that of the first guarded route, at the
+/// first upstream path.
+struct Search<'f> {
+    forwardings: &'f [Forwarding<'f>],
+    open: &'f Forwarding<'f>,
+    budget: &'f Budget,
+    /// The first bypass so far, after its guarded route and its upstream path.
+    first: Option<((usize, &'f str), Bypass<'f>)>,
 }
 
 /// Reports each open route that shares a service and an upstream path with a guarded route. Stops
@@ -49,26 +60,138 @@ pub(super) fn check(
     found: &mut Findings,
 ) {
     let forwardings = forwardings(gateway, listeners);
-    let guarded: Vec<_> = forwardings
-        .iter()
-        .filter(|forwarding| forwarding.route.with_rule().next().is_some())
-        .collect();
+    let mut services = services(&forwardings);
 
-    for open in forwardings.iter().filter(|forwarding| forwarding.route.passed().next().is_some()) {
-        if !budget.spend(guarded.len()) {
-            return;
+    for open in &forwardings {
+        let mut search = Search { forwardings: &forwardings, open, budget, first: None };
+        for name in &open.services {
+            if let Some(service) = services.get_mut(name.as_str())
+                && !service.methods.is_disjoint(&open.passed.methods)
+                && !(service.decides_alike && forwardings[service.first_route].decides_like(open))
+            {
+                search.try_guarded_paths(service);
+                search.try_open_paths(service);
+            }
         }
-        // Skip the pairs that cannot collide, before the costly search for a common path.
-        let start = open.rewrite.start(open.route);
-        let mut alike = guarded.iter().filter(|forwarding| {
-            !forwarding.decides_like(open)
-                && starts_alike(start, forwarding.rewrite.start(forwarding.route))
-                && !forwarding.services.is_disjoint(&open.services)
-        });
-        if let Some(bypass) = alike.find_map(|forwarding| bypass(forwarding, open, budget)) {
+
+        if let Some((_, bypass)) = search.first {
             report(gateway, open, &bypass, found);
         }
+        if budget.is_spent() {
+            return;
+        }
     }
+}
+
+/// The services that have a guarded route, by each of their names.
+fn services<'f>(forwardings: &'f [Forwarding<'f>]) -> BTreeMap<&'f str, Service<'f>> {
+    let mut services = BTreeMap::new();
+    let mut path_positions = BTreeMap::new();
+    for (route, guarded) in forwardings.iter().enumerate() {
+        for name in guarded.services.iter().filter(|_| !guarded.guarded.paths.is_empty()) {
+            let new = Service { first_route: route, decides_alike: true, ..Service::default() };
+            let service = services.entry(name.as_str()).or_insert(new);
+            service.decides_alike &= forwardings[service.first_route].decides_like(guarded);
+            service.methods.extend(&guarded.guarded.methods);
+            for start in BTreeSet::from(guarded.starts()) {
+                service.routes_by_start.insert(start, route);
+            }
+
+            for path in guarded.guarded.paths.keys() {
+                let position = *path_positions.entry((name, path)).or_insert(service.paths.len());
+                if position == service.paths.len() {
+                    service.paths.push((path, Vec::new()));
+                    service.paths_by_start.insert(path, position);
+                }
+                service.paths[position].1.push(route);
+            }
+        }
+    }
+    services
+}
+
+impl<'f> Search<'f> {
+    /// Tries the upstream paths of the guarded examples.
+    fn try_guarded_paths(&mut self, service: &Service<'f>) {
+        let starts = BTreeSet::from(self.open.starts());
+        for position in in_order(starts.iter().map(|start| service.paths_by_start.around(start))) {
+            let (upstream, routes) = &service.paths[position];
+            if !self.would_be_first(routes[0], "") || self.budget.is_spent() {
+                return;
+            }
+            if self.would_be_first(routes[0], upstream) {
+                let passed = self.open.passed_at(upstream, &service.methods, self.budget);
+                self.try_routes(routes, upstream, &passed);
+            }
+        }
+    }
+
+    /// Tries the upstream paths of the open route's own examples.
+    fn try_open_paths(&mut self, service: &mut Service<'f>) {
+        for upstream in self.open.passed.paths.keys().map(String::as_str) {
+            if !self.would_be_first(service.first_route, upstream) || self.budget.is_spent() {
+                return;
+            }
+            if service.unguarded_paths.contains(upstream) {
+                continue;
+            }
+
+            let routes = service.routes_by_start.before(upstream);
+            if routes.first().is_some_and(|route| self.would_be_first(*route, upstream)) {
+                let passed = self.open.passed_at(upstream, &service.methods, self.budget);
+                if self.try_routes(&routes, upstream, &passed) == Guarding::NoRoute {
+                    service.unguarded_paths.insert(upstream);
+                }
+            }
+        }
+    }
+
+    /// Looks for one of the guarded `routes` that a request in `passed` bypasses at `upstream`.
+    fn try_routes(
+        &mut self,
+        routes: &[usize],
+        upstream: &'f str,
+        passed: &[Request<'f>],
+    ) -> Guarding {
+        let mut guarding = Guarding::NoRoute;
+        for &route in routes {
+            if passed.is_empty() || !self.would_be_first(route, upstream) || self.budget.is_spent()
+            {
+                return Guarding::Possible;
+            }
+            if self.forwardings[route].decides_like(self.open) {
+                guarding = Guarding::Possible;
+                continue;
+            }
+
+            for (guarded, rule) in self.forwardings[route].guarded_at(upstream, self.budget) {
+                guarding = Guarding::Possible;
+                // Leave out a virtual host for `*` next to a rule with `hosts`. The lint
+                // `hosts-open` reports that.
+                let skips_any_host =
+                    !rule.matches.hosts.is_empty() && self.open.listener.has_filter();
+                let unguarded = passed.iter().find(|request| {
+                    request.method == guarded.method && !(skips_any_host && request.host == "*")
+                });
+                if let Some(unguarded) = unguarded.cloned() {
+                    self.first = Some(((route, upstream), Bypass { rule, guarded, unguarded }));
+                    return guarding;
+                }
+            }
+        }
+        guarding
+    }
+
+    fn would_be_first(&self, route: usize, upstream: &str) -> bool {
+        self.first.as_ref().is_none_or(|(first, _)| (route, upstream) < *first)
+    }
+}
+
+/// Whether some routes guard an upstream path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Guarding {
+    NoRoute,
+    Possible,
 }
 
 fn report(gateway: &Gateway<'_>, open: &Forwarding<'_>, bypass: &Bypass<'_>, found: &mut Findings) {
@@ -108,165 +231,4 @@ fn report(gateway: &Gateway<'_>, open: &Forwarding<'_>, bypass: &Bypass<'_>, fou
 /// The host for a message. Empty for the wildcard `*`.
 fn shown(host: &str) -> &str {
     if host == "*" { "" } else { host }
-}
-
-/// All forwarding routes, except those with a path matcher or a rewrite that we cannot follow.
-fn forwardings<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<Forwarding<'r>> {
-    let clusters = gateway.clusters().iter();
-    let addresses: BTreeMap<_, _> =
-        clusters.filter_map(|cluster| Some((cluster.text("name")?, address(cluster)))).collect();
-
-    let mut forwardings = Vec::new();
-    for listener in listeners {
-        let mut rules = listener.filters.iter().flat_map(|(_, version)| &version.config.rules);
-        let ignores_hosts = rules.all(|rule| rule.matches.hosts.is_empty());
-        for host in &listener.hosts {
-            for (index, route) in host.routes.iter().enumerate() {
-                let Some(rewrite) = Rewrite::of(route) else { continue };
-                if route.choice.path.is_none() {
-                    continue;
-                }
-
-                let mut services = BTreeSet::new();
-                for name in route.route.clusters() {
-                    services.insert(name.to_owned());
-                    services.extend(addresses.get(name).into_iter().flatten().cloned());
-                }
-
-                let is_by_path = ignores_hosts
-                    && matches!(rewrite, Rewrite::None)
-                    && route.route.node.text(RULE).is_none();
-                forwardings.push(Forwarding {
-                    listener,
-                    host,
-                    index,
-                    route,
-                    rewrite,
-                    services,
-                    is_by_path,
-                });
-            }
-        }
-    }
-    forwardings
-}
-
-/// A cluster's first endpoint address in sort order. It shows when two clusters lead to the same
-/// service.
-fn address(cluster: &Node<'_>) -> Option<String> {
-    let sockets =
-        lb_endpoints(cluster).filter_map(|host| host.at("endpoint.address.socket_address"));
-    sockets
-        .filter_map(|socket| {
-            Some(format!("{}:{}", socket.text("address")?, socket.number("port_value")?))
-        })
-        .min()
-}
-
-/// Looks for a path at the service that gets a guarded request through `guarded`, and an unguarded
-/// one through `open`. Also `None` if the budget runs out.
-fn bypass<'r>(
-    guarded: &Forwarding<'r>,
-    open: &Forwarding<'r>,
-    budget: &Budget,
-) -> Option<Bypass<'r>> {
-    // The paths to try are those that the service gets for the examples of both routes.
-    let with_rule: Vec<_> = guarded.route.with_rule().collect();
-    let client_path_of: BTreeMap<_, _> = with_rule
-        .iter()
-        .map(|request| (guarded.rewrite.apply(&request.path), &request.path))
-        .collect();
-    let of_open = open.route.passed().map(|request| open.rewrite.apply(&request.path));
-    let upstream_paths: BTreeSet<_> = client_path_of.keys().cloned().chain(of_open).collect();
-
-    // The flag sorts `POST` first, for the message.
-    let methods_and_hosts: BTreeSet<_> = with_rule
-        .iter()
-        .map(|request| (request.method != "POST", request.method, &request.host))
-        .collect();
-    let open_hosts: BTreeSet<_> = open.route.passed().map(|request| &request.host).collect();
-    // The cost of trying one upstream path: how many routes must be compared with a request.
-    let scans = methods_and_hosts.len()
-        * (guarded.host.routes.len() + open_hosts.len() * open.host.routes.len());
-
-    for upstream in &upstream_paths {
-        if !budget.spend(REQUEST_STEPS) {
-            return None;
-        }
-
-        // Undo each route's rewrite, to learn what a client must send to reach `upstream`.
-        let mut guarded_paths = guarded.rewrite.sources(guarded.route, upstream);
-        if let Some(&path) = client_path_of.get(upstream) {
-            guarded_paths.push(path.clone());
-        }
-        let open_paths = open.rewrite.sources(open.route, upstream);
-        if guarded_paths.is_empty() || open_paths.is_empty() || !budget.spend(scans) {
-            continue;
-        }
-
-        for &(_, method, host) in &methods_and_hosts {
-            let Some((request, rule)) = guarded.first_with_rule(method, host, &guarded_paths)
-            else {
-                continue;
-            };
-            for open_host in &open_hosts {
-                // Leave out a virtual host for `*` next to a rule with `hosts`. The lint
-                // `hosts-open` reports that.
-                let is_reported = *open_host == "*"
-                    && !rule.matches.hosts.is_empty()
-                    && open.listener.has_filter();
-                if !is_reported
-                    && let Some(unguarded) = open.first_passed(method, open_host, &open_paths)
-                {
-                    return Some(Bypass { rule, guarded: request, unguarded });
-                }
-            }
-        }
-    }
-    None
-}
-
-impl<'r> Forwarding<'r> {
-    /// Whether both routes choose among the same rules by the path alone, so that neither can
-    /// bypass the other.
-    fn decides_like(&self, other: &Self) -> bool {
-        self.is_by_path && other.is_by_path && std::ptr::eq(self.listener, other.listener)
-    }
-
-    /// The first request with one of these paths that takes this route and gets a rule.
-    fn first_with_rule(
-        &self,
-        method: &'r str,
-        host: &str,
-        paths: &[String],
-    ) -> Option<(Request<'r>, &'r Rule)> {
-        self.verdicts(method, host, paths)
-            .find_map(|(request, verdict)| Some((request, verdict.rule()?)))
-    }
-
-    /// The first request with one of these paths that takes this route and passes unguarded.
-    fn first_passed(&self, method: &'r str, host: &str, paths: &[String]) -> Option<Request<'r>> {
-        let (request, _) =
-            self.verdicts(method, host, paths).find(|(_, verdict)| verdict.passes())?;
-        Some(request)
-    }
-
-    /// What happens to the requests with these paths that take this route.
-    fn verdicts(
-        &self,
-        method: &'r str,
-        host: &str,
-        paths: &[String],
-    ) -> impl Iterator<Item = (Request<'r>, RouteVerdict<'r>)> {
-        let requests = paths.iter().map(move |path| Request {
-            method,
-            host: host.to_owned(),
-            path: path.clone(),
-        });
-        let taken = requests.filter(|request| self.host.takes(self.index, request));
-        taken.map(|request| {
-            let verdict = self.listener.verdict(self.route, &request);
-            (request, verdict)
-        })
-    }
 }

@@ -6,17 +6,20 @@
 //! matches besides path and method, such as a header. Examples have no headers, so each one takes
 //! every route with a condition that it could take.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use latchkey_core::config::{NO_RULE, Rule, Target, plain_host};
+use latchkey_core::config::{Host, NO_RULE, Rule, Target, plain_host};
 
 use super::budget::{Budget, FAILED_SEARCH_STEPS, PATTERN_BYTE_STEPS, REQUEST_STEPS};
 use super::host_text;
+use super::upstream::Rewrite;
 use crate::change::Version;
+use crate::finding::route_list::Coverage;
 use crate::node::Node;
 use crate::read::{
-    Choice, Filter, Gateway, Guard, Handling, Manager, RULE, Route, VirtualHosts, examples,
-    handling, handlings,
+    Choice, Filter, Gateway, Guard, Handling, Manager, RULE, Route, RuleIndex, Starts,
+    VirtualHosts, examples, handling, handlings,
 };
 
 /// Examples of the methods that neither rules nor routes name.
@@ -26,11 +29,20 @@ const OTHER_METHODS: [&str; 3] = ["HEAD", "OPTIONS", "PURGE"];
 /// `/payments`.
 const LOWER_CASE: &str = "[^A-Z]*";
 
+/// Beyond this many pairs of a virtual host and a rule, a host only gets examples for the rules that
+/// can apply to it. The other examples just improve the advice for a rule with a wrong host.
+const HOST_RULE_PAIRS_MAX: usize = 500;
+
+/// The example paths for each set of patterns so far. Virtual hosts often have the same routes.
+type Searches = BTreeMap<BTreeSet<String>, Option<Vec<String>>>;
+
 /// A connection manager that clients reach.
 pub(super) struct Listener<'a> {
     pub(super) manager: &'a Manager<'a>,
     /// Its Latchkey filters: each one's place in the listener, and its configuration.
     pub(super) filters: Vec<(&'a Guard<'a>, &'a Version<'a>)>,
+    /// One for each of the `filters`.
+    rule_indexes: Vec<RuleIndex>,
     pub(super) hosts: Vec<VirtualHost<'a>>,
     /// Whether the document shows all of its routes.
     shows_all_routes: bool,
@@ -42,6 +54,7 @@ pub(super) struct Listener<'a> {
 pub(super) struct VirtualHost<'a> {
     node: Node<'a>,
     pub(super) routes: Vec<Probed<'a>>,
+    starts: Starts,
     /// Whether it got an example of every kind of request.
     is_complete: bool,
 }
@@ -55,8 +68,20 @@ pub(super) struct Probed<'a> {
     pub(super) start: &'a str,
     /// The examples that took this route, each with what the filters do with it.
     pub(super) taken: Vec<(Request<'a>, RouteVerdict<'a>)>,
+    /// The positions in `taken` of each rule's examples, by the rule's name.
+    by_rule: BTreeMap<&'a str, Vec<usize>>,
+    /// Whether an example has the verdict `Off` or `UnknownRule`.
+    pub(super) has_special_verdict: bool,
+    /// See [`super::listing::coverage`].
+    pub(super) coverage: OnceCell<Coverage>,
+    /// Whether it leads to an upstream.
+    forwards: bool,
+    /// `None` if the route does not forward, or if we cannot follow its rewrite.
+    pub(super) rewrite: Option<Rewrite<'a>>,
     /// Whether earlier routes take all its requests.
     pub(super) is_shadowed: bool,
+    /// Whether an example has its path.
+    is_matched: bool,
     /// Whether an example has reached it, also one that `taken` leaves out.
     is_reached: bool,
 }
@@ -121,17 +146,19 @@ impl<'a> Listener<'a> {
         if let Some(config) = config {
             for host in config.items("virtual_hosts") {
                 shows_all_routes &= host.get("matcher").is_none();
-                let route = |node| Route { config: config.clone(), host: host.clone(), node };
-                let routes =
-                    host.items("routes").into_iter().map(route).filter_map(Probed::new).collect();
-                hosts.push(VirtualHost { node: host, routes, is_complete: false });
+                let routes: Vec<_> =
+                    Route::all_of(&config, &host).into_iter().filter_map(Probed::new).collect();
+                let starts = routes.iter().map(|route| route.choice.start).collect();
+                hosts.push(VirtualHost { node: host, routes, starts, is_complete: false });
             }
         }
 
         let has_hidden_filter = manager.filters.iter().any(Filter::is_ours_without_plugin);
         let mut later = filters.iter().flat_map(|(guard, _)| guard.after());
         let is_opaque = has_hidden_filter || later.any(|filter| manager.changes_path(filter));
-        Some(Self { manager, filters, hosts, shows_all_routes, is_opaque })
+        let rule_indexes =
+            filters.iter().map(|(_, version)| RuleIndex::new(&version.config)).collect();
+        Some(Self { manager, filters, rule_indexes, hosts, shows_all_routes, is_opaque })
     }
 
     pub(super) const fn has_filter(&self) -> bool {
@@ -154,7 +181,7 @@ impl<'a> Listener<'a> {
         }
         let rules: Vec<&'a Rule> =
             self.filters.iter().flat_map(|(_, version)| &version.config.rules).collect();
-        let patterns = rules.iter().flat_map(|rule| examples::patterns(&rule.matches)).collect();
+        let has_many_pairs = self.hosts.len() * rules.len() > HOST_RULE_PAIRS_MAX;
         let methods = rules.iter().flat_map(|rule| &rule.matches.methods).map(String::as_str);
         let methods: BTreeSet<&'a str> =
             methods.chain(["GET", "POST", "PUT", "PATCH", "DELETE"]).collect();
@@ -162,23 +189,28 @@ impl<'a> Listener<'a> {
 
         // Take the hosts out, so that `self.send` can borrow `self` while it changes them.
         let mut hosts = std::mem::take(&mut self.hosts);
+        let mut searches = Searches::default();
         for host in &mut hosts {
-            let (paths, is_exact) = host.example_paths(&patterns, budget);
             let names = host.example_hosts(&named_hosts);
+            let of_host =
+                rules.iter().filter(|rule| !has_many_pairs || host.may_have(rule, &names));
+            let patterns = of_host.flat_map(|rule| examples::patterns(&rule.matches)).collect();
+            let (paths, is_exact) = host.example_paths(&patterns, &mut searches, budget);
             let methods = host.example_methods(&methods);
 
             let has_sent_all =
                 paths.iter().all(|path| self.send(host, &names, &methods, path, budget));
             host.is_complete = is_exact && has_sent_all;
-            if !has_sent_all {
-                // Half of the examples would call a partly guarded route guarded.
-                for route in &mut host.routes {
+            for route in &mut host.routes {
+                if !has_sent_all {
+                    // Half of the examples would call a partly guarded route guarded.
                     route.taken.clear();
                 }
+                route.index_examples();
             }
 
             if host.is_complete {
-                host.mark_shadowed(&paths, &methods);
+                host.mark_shadowed(&methods);
             }
         }
         self.hosts = hosts;
@@ -203,8 +235,11 @@ impl<'a> Listener<'a> {
     ) -> bool {
         let with_path = host.routes_with(path);
         let requests = names.len() * methods.len() * with_path.len();
-        if !budget.spend(host.routes.len() + requests * REQUEST_STEPS) {
+        if !budget.spend(host.steps_for(path) + requests * REQUEST_STEPS) {
             return false;
+        }
+        for &index in &with_path {
+            host.routes[index].is_matched = true;
         }
 
         for method in methods {
@@ -246,9 +281,11 @@ impl<'a> Listener<'a> {
         request: &Request<'a>,
         verdict: RouteVerdict<'a>,
     ) -> bool {
+        if !request.path.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return false;
+        }
         let lower = Request { path: request.path.to_ascii_lowercase(), ..request.clone() };
-        lower.path != request.path
-            && route.has_path(&lower.path)
+        route.has_path(&lower.path)
             && verdict.rule().map(|rule| &rule.name)
                 == self.verdict(route, &lower).rule().map(|rule| &rule.name)
     }
@@ -269,9 +306,15 @@ impl<'a> Listener<'a> {
         // `Off` needs every filter to be off on this route. Without a filter, the route must say
         // so.
         let mut is_off = self.has_filter() || route.route.node.text(RULE) == Some(NO_RULE);
-        for &(guard, filter) in &self.filters {
+        let has_one_spelling = request.path.starts_with('/') && is_plain(&request.path);
+        for (&(guard, filter), rules) in self.filters.iter().zip(&self.rule_indexes) {
             let named = route.route.rule_for(guard.filter());
-            match handling(&filter.config, named, &target) {
+            let handling = if named.is_none() && has_one_spelling {
+                rules.handling(&filter.config, &request.path, &target)
+            } else {
+                handling(&filter.config, named, &target)
+            };
+            match handling {
                 Handling::Rule(index) => return RouteVerdict::Rule(&filter.config.rules[index]),
                 Handling::Reject => return RouteVerdict::Reject,
                 Handling::UnknownRule => return RouteVerdict::UnknownRule,
@@ -283,19 +326,32 @@ impl<'a> Listener<'a> {
 }
 
 impl<'a> VirtualHost<'a> {
-    /// Whether the route at this position may take a request.
-    pub(super) fn takes(&self, index: usize, request: &Request<'_>) -> bool {
-        self.takers(&self.routes_with(&request.path), request.method).contains(&index)
+    /// The positions of the routes that match a path.
+    pub(super) fn routes_with(&self, path: &str) -> Vec<usize> {
+        let mut positions = self.starts.before(path);
+        positions.retain(|index| self.routes[*index].has_path(path));
+        positions
     }
 
-    /// The positions of the routes that match a path.
-    fn routes_with(&self, path: &str) -> Vec<usize> {
-        (0..self.routes.len()).filter(|index| self.routes[*index].has_path(path)).collect()
+    /// What it costs to find the routes that match a path.
+    pub(super) fn steps_for(&self, path: &str) -> usize {
+        self.starts.before(path).len()
+    }
+
+    /// Whether the rule can get a request to one of these host `names`.
+    fn may_have(&self, rule: &Rule, names: &BTreeSet<String>) -> bool {
+        let is_among_names = |host: &Host| match host {
+            Host::Exact(name) => names.contains(name),
+            Host::Below(end) => names.iter().any(|name| name.ends_with(end)),
+        };
+        rule.matches.hosts.is_empty()
+            || rule.matches.hosts.iter().any(is_among_names)
+            || self.routes.iter().any(|route| route.choice.rule == Some(&rule.name))
     }
 
     /// Those of `with_path` that a request may take: all with a condition, up to the first without
     /// one.
-    fn takers(&self, with_path: &[usize], method: &str) -> Vec<usize> {
+    pub(super) fn takers(&self, with_path: &[usize], method: &str) -> Vec<usize> {
         let mut takers = Vec::new();
         for &index in with_path {
             let choice = &self.routes[index].choice;
@@ -311,14 +367,19 @@ impl<'a> VirtualHost<'a> {
 
     /// The example paths, and whether they have every combination of routes and rules. `of_rules`
     /// has the regular expressions of the rules' paths.
-    fn example_paths(&self, of_rules: &BTreeSet<String>, budget: &Budget) -> (Vec<String>, bool) {
+    fn example_paths(
+        &self,
+        of_rules: &BTreeSet<String>,
+        searches: &mut Searches,
+        budget: &Budget,
+    ) -> (Vec<String>, bool) {
         // If the patterns are too complex to search together, search each route alone.
-        let together = search_paths(&self.routes, of_rules, budget);
+        let together = search_paths(&self.routes, of_rules, searches, budget);
         let is_exact = together.is_some();
         let mut paths = together.unwrap_or_default();
         if !is_exact {
             for alone in self.routes.chunks(1) {
-                paths.extend(search_paths(alone, of_rules, budget).unwrap_or_default());
+                paths.extend(search_paths(alone, of_rules, searches, budget).unwrap_or_default());
             }
         }
 
@@ -340,9 +401,9 @@ impl<'a> VirtualHost<'a> {
     }
 
     /// If examples match a route, but none has reached it, earlier routes took them all.
-    fn mark_shadowed(&mut self, paths: &[String], methods: &BTreeSet<&str>) {
+    fn mark_shadowed(&mut self, methods: &BTreeSet<&str>) {
         for route in self.routes.iter_mut().filter(|route| !route.is_reached) {
-            route.is_shadowed = paths.iter().any(|path| route.has_path(path))
+            route.is_shadowed = route.is_matched
                 && methods.iter().any(|method| route.choice.matcher.has_method(method));
         }
     }
@@ -376,21 +437,39 @@ impl<'a> VirtualHost<'a> {
 
 impl<'a> Probed<'a> {
     fn new(route: Route<'a>) -> Option<Self> {
-        let choice = Choice::new(&route)?;
+        let choice = Choice { rule: route.node.text(RULE), ..Choice::new(&route)? };
         let start = choice.matcher.start();
         Some(Self {
+            forwards: route.forwards(),
+            rewrite: Rewrite::of(&route.node),
             route,
             choice,
             start,
             taken: Vec::new(),
+            by_rule: BTreeMap::new(),
+            has_special_verdict: false,
             is_shadowed: false,
+            coverage: OnceCell::new(),
+            is_matched: false,
             is_reached: false,
         })
     }
 
+    fn index_examples(&mut self) {
+        for (position, (_, verdict)) in self.taken.iter().enumerate() {
+            match verdict {
+                RouteVerdict::Rule(rule) => {
+                    self.by_rule.entry(&rule.name).or_default().push(position)
+                }
+                RouteVerdict::Off | RouteVerdict::UnknownRule => self.has_special_verdict = true,
+                RouteVerdict::Pass | RouteVerdict::Reject => {}
+            }
+        }
+    }
+
     pub(super) fn has_path(&self, path: &str) -> bool {
         // The first test is much faster than the pattern.
-        starts_alike(path, self.start) && self.choice.has_path(path)
+        starts_alike(path, self.choice.start) && self.choice.has_path(path)
     }
 
     /// The examples that pass although the route does not say `off`.
@@ -408,13 +487,8 @@ impl<'a> Probed<'a> {
 
     /// The examples that this rule guards.
     pub(super) fn guarded_by(&self, name: &str) -> Vec<&Request<'a>> {
-        let is_guarded =
-            |verdict: &RouteVerdict<'_>| verdict.rule().is_some_and(|rule| rule.name == name);
-        self.taken
-            .iter()
-            .filter(|(_, verdict)| is_guarded(verdict))
-            .map(|(request, _)| request)
-            .collect()
+        let positions = self.by_rule.get(name).into_iter().flatten();
+        positions.map(|position| &self.taken[*position].0).collect()
     }
 }
 
@@ -422,7 +496,7 @@ impl<'a> Probed<'a> {
 pub(super) fn forwarding<'r>(
     listeners: &[&'r Listener<'r>],
 ) -> impl Iterator<Item = &'r Probed<'r>> {
-    listeners.iter().flat_map(|listener| listener.routes()).filter(|probed| probed.route.forwards())
+    listeners.iter().flat_map(|listener| listener.routes()).filter(|probed| probed.forwards)
 }
 
 /// An example of each kind of path that `routes` and the patterns `of_rules` tell apart. `None` if
@@ -430,11 +504,15 @@ pub(super) fn forwarding<'r>(
 fn search_paths(
     routes: &[Probed<'_>],
     of_rules: &BTreeSet<String>,
+    searches: &mut Searches,
     budget: &Budget,
 ) -> Option<Vec<String>> {
     let of_routes = routes.iter().filter_map(|route| Some(route.choice.path.as_ref()?.to_string()));
     let mut patterns: BTreeSet<String> = of_routes.chain(of_rules.iter().cloned()).collect();
     patterns.insert(LOWER_CASE.to_owned());
+    if let Some(paths) = searches.get(&patterns) {
+        return paths.clone();
+    }
 
     let bytes: usize = patterns.iter().map(String::len).sum();
     if !budget.spend(bytes * PATTERN_BYTE_STEPS) {
@@ -444,6 +522,7 @@ fn search_paths(
     if paths.is_none() {
         budget.spend(FAILED_SEARCH_STEPS);
     }
+    searches.insert(patterns, paths.clone());
     paths
 }
 

@@ -46,6 +46,10 @@ fn rules<'a>(route: &Probed<'a>) -> Vec<&'a Rule> {
 /// How much of the route's traffic has a rule. Only the rules' own methods count, so a rule for
 /// `POST` can guard a whole route that also takes `GET`.
 pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
+    *route.coverage.get_or_init(|| judge(route))
+}
+
+fn judge(route: &Probed<'_>) -> Coverage {
     if route.taken.is_empty() {
         return if route.is_shadowed { Coverage::Shadowed } else { Coverage::NotJudged };
     }
@@ -58,7 +62,7 @@ pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
     let counted = if enforcing.is_empty() { &observing } else { &enforcing };
     let certain: Vec<&Rule> =
         counted.iter().copied().filter(|rule| rule.matches.when.is_none()).collect();
-    let is_whole = !certain.is_empty() && left_out(route, &certain).is_empty();
+    let is_whole = !certain.is_empty() && left_out(route, &certain).next().is_none();
 
     let only_observes = enforcing.is_empty();
     match (only_observes, is_whole) {
@@ -73,22 +77,22 @@ pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
 }
 
 /// The requests with a method of these rules, at whose host and path the rules guard nothing.
-fn left_out<'r>(route: &'r Probed<'_>, rules: &[&Rule]) -> Vec<&'r Request<'r>> {
+fn left_out<'r>(
+    route: &'r Probed<'_>,
+    rules: &[&'r Rule],
+) -> impl Iterator<Item = &'r Request<'r>> + use<'r> {
     let guarded = rules.iter().flat_map(|rule| route.guarded_by(&rule.name));
     let guarded: BTreeSet<_> = guarded.map(|request| (&request.host, &request.path)).collect();
-    let has_method =
-        |method: &str| rules.iter().flat_map(|rule| &rule.matches.methods).any(|own| own == method);
-    let requests = route.taken.iter().map(|(request, _)| request);
-    requests
-        .filter(|request| {
-            has_method(request.method) && !guarded.contains(&(&request.host, &request.path))
-        })
-        .collect()
+    let methods: BTreeSet<&str> =
+        rules.iter().flat_map(|rule| &rule.matches.methods).map(String::as_str).collect();
+    let taken: &'r [(Request<'r>, RouteVerdict<'r>)] = &route.taken;
+    taken.iter().map(|(request, _)| request).filter(move |request| {
+        methods.contains(request.method) && !guarded.contains(&(&request.host, &request.path))
+    })
 }
 
 fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
     let guarded = route.guarded_by(&rule.name);
-    let left_out = left_out(route, &[rule]);
     let methods = rule
         .matches
         .methods
@@ -100,7 +104,7 @@ fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
     // Both lists stay empty unless the rule leaves out some of the route's paths or hosts.
     let mut only_paths = Vec::new();
     let mut only_hosts = Vec::new();
-    if left_out.iter().any(|request| !guarded_paths.contains(&request.path)) {
+    if left_out(route, &[rule]).any(|request| !guarded_paths.contains(&request.path)) {
         let paths = rule.matches.paths.iter();
         only_paths.extend(
             paths
@@ -108,7 +112,9 @@ fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
                 .map(path_text),
         );
     }
-    if left_out.iter().any(|request| !guarded_hosts.contains(&request.host)) {
+    if !rule.matches.hosts.is_empty()
+        && left_out(route, &[rule]).any(|request| !guarded_hosts.contains(&request.host))
+    {
         only_hosts.extend(rule.matches.hosts.iter().map(host_text));
     }
 

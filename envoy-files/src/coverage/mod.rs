@@ -8,6 +8,7 @@ mod budget;
 mod bypass;
 pub(crate) mod differences;
 pub(crate) mod filters;
+mod forwarding;
 mod listener;
 mod listing;
 mod rewritten;
@@ -35,7 +36,7 @@ pub(crate) fn check<'a>(
         .iter()
         .filter_map(|manager| Listener::new(gateway, manager, filters))
         .collect();
-    let budget = Budget::default();
+    let budget = Budget::for_routes(listeners.iter().flat_map(Listener::routes).count());
     // Listeners with a filter get the budget first.
     for has_filter in [true, false] {
         for listener in listeners.iter_mut().filter(|listener| listener.has_filter() == has_filter)

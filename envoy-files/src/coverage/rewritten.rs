@@ -31,7 +31,7 @@ pub(super) fn rewritten<'r>(
     for listener in listeners {
         for route in listener.routes() {
             let Some(rewrite) =
-                Rewrite::of(route).filter(|rewrite| !matches!(rewrite, Rewrite::None))
+                route.rewrite.as_ref().filter(|rewrite| !matches!(rewrite, Rewrite::None))
             else {
                 continue;
             };
@@ -51,7 +51,7 @@ pub(super) fn rewritten<'r>(
             for from in sources {
                 let request = Request { path: from, ..example.clone() };
                 let upstream = Request { path: rewrite.apply(&request.path), ..example.clone() };
-                if listener.verdict(route, &request).passes() && has_path(rule, path, &upstream) {
+                if has_path(rule, path, &upstream) && listener.verdict(route, &request).passes() {
                     let listener = listener.manager.listener_name();
                     return Some(Rewritten {
                         listener,
@@ -80,7 +80,7 @@ pub(super) fn report_rewritten_paths(
     let is_own =
         |route: &&Probed<'_>| matches!(coverage(route), Coverage::Guarded | Coverage::Observed);
     let own: Vec<_> = forwarding(listeners)
-        .filter(is_own)
+        .filter(|route| !route.guarded_by(&rule.name).is_empty() && is_own(route))
         .flat_map(|route| route.guarded_by(&rule.name))
         .collect();
 

@@ -13,7 +13,7 @@ use super::{has_method, has_path, host_text, path_text};
 use crate::change::Version;
 use crate::finding::Findings;
 use crate::lint::Lint;
-use crate::read::{Gateway, RULE};
+use crate::read::Gateway;
 use crate::rules::covers;
 
 /// Whether requests reach a rule.
@@ -77,12 +77,12 @@ fn reachability<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Reachability
     let mut unreached: Vec<&PathMatch> = rule.matches.paths.iter().collect();
     for route in forwarding(listeners) {
         let guarded = route.guarded_by(&rule.name);
-        let is_named = route.route.node.text(RULE) == Some(rule.name.as_str());
+        let is_named = route.choice.rule == Some(rule.name.as_str());
         // A rule that a route names gets that route's requests, whatever paths it lists.
         if is_named && !guarded.is_empty() {
             return Reachability::Reached;
         }
-        if has_other_lint(listeners, route, rule) {
+        if route.has_special_verdict && has_other_lint(listeners, route, rule) {
             return Reachability::ReportedElsewhere;
         }
 
@@ -100,7 +100,7 @@ fn reachability<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Reachability
 
 /// Whether `route-names-no-rule` or `filter-off-on-route` explains an example of this route.
 fn has_other_lint(listeners: &[&Listener<'_>], route: &Probed<'_>, rule: &Rule) -> bool {
-    let is_meant_for_rule = |request: &Request<'_>| match route.route.node.text(RULE) {
+    let is_meant_for_rule = |request: &Request<'_>| match route.choice.rule {
         Some(name) => name == rule.name,
         None => rule.matches.matches(&request.target()),
     };

@@ -5,8 +5,9 @@ use std::cell::OnceCell;
 
 use regex_lite::Regex;
 
-use super::listener::Probed;
-use crate::read::examples;
+use super::listener::{Probed, starts_alike};
+use crate::node::Node;
+use crate::read::{examples, start_of_regex};
 
 /// How a route changes paths.
 pub(super) enum Rewrite<'a> {
@@ -21,6 +22,8 @@ pub(super) enum Rewrite<'a> {
     Regex {
         regex: Regex,
         substitution: String,
+        /// How each path begins in which `regex` has matched. Empty if it can match in the middle.
+        start: &'a str,
         /// Some texts that `regex` matches.
         texts: OnceCell<Vec<String>>,
     },
@@ -28,8 +31,7 @@ pub(super) enum Rewrite<'a> {
 
 impl<'a> Rewrite<'a> {
     /// `None` if the route does not forward, or if this check cannot follow its rewrite.
-    pub(super) fn of(route: &Probed<'a>) -> Option<Self> {
-        let node = &route.route.node;
+    pub(super) fn of(node: &Node<'a>) -> Option<Self> {
         let action = node.get("route")?;
         if let Some(start) = action.text("prefix_rewrite").filter(|start| !start.is_empty()) {
             let prefix = node.text("match.prefix").or(node.text("match.path_separated_prefix"));
@@ -39,14 +41,16 @@ impl<'a> Rewrite<'a> {
         if let Some(pattern) = action.text("regex_rewrite.pattern.regex") {
             // Envoy writes a group as `\1`, and our library as `${1}`, for which a plain `$` is
             // `$$`.
-            let mut substitution =
-                action.text("regex_rewrite.substitution").unwrap_or_default().replace('$', "$$");
+            let written = action.text("regex_rewrite.substitution").unwrap_or_default();
+            let mut substitution = written.replace('$', "$$");
             for group in 0..=9 {
                 substitution =
                     substitution.replace(&format!("\\{group}"), &format!("${{{group}}}"));
             }
             let regex = Regex::new(pattern).ok()?;
-            return Some(Self::Regex { regex, substitution, texts: OnceCell::new() });
+            let is_anchored = pattern.starts_with('^') && !start_of_regex(pattern).is_empty();
+            let start = written.split('\\').next().filter(|_| is_anchored).unwrap_or_default();
+            return Some(Self::Regex { regex, substitution, start, texts: OnceCell::new() });
         }
 
         let unknown = ["path_rewrite_policy", "path_rewrite"];
@@ -66,22 +70,31 @@ impl<'a> Rewrite<'a> {
         }
     }
 
-    /// How all paths begin that the route sends.
-    pub(super) const fn start(&self, route: &Probed<'a>) -> &'a str {
+    /// Each path that the route sends begins with one of these.
+    pub(super) const fn starts(&self, route: &Probed<'a>) -> [&'a str; 2] {
         match self {
-            Self::None => route.start,
-            Self::Start { start, .. } => start,
-            Self::Regex { .. } => "",
+            Self::None => [route.choice.start; 2],
+            Self::Start { start, .. } => [*start; 2],
+            // A path without a match stays as it is.
+            Self::Regex { start, .. } => [*start, route.choice.start],
         }
     }
 
     /// Paths of the route that become `upstream`. For a regular expression, there may be more.
-    pub(super) fn sources(&self, route: &Probed<'_>, upstream: &str) -> Vec<String> {
+    pub(super) fn sources(&self, route: &Probed<'a>, upstream: &str) -> Vec<String> {
+        if !self.starts(route).iter().any(|start| starts_alike(start, upstream)) {
+            return Vec::new();
+        }
+
         let mut paths = vec![upstream.to_owned()];
         if !matches!(self, Self::None) {
             paths.extend(self.guess_sources(route, upstream));
         }
-        paths.retain(|path| route.has_path(path) && self.apply(path) == upstream);
+        paths.retain(|path| {
+            starts_alike(path, route.choice.start)
+                && self.apply(path) == upstream
+                && route.has_path(path)
+        });
         paths
     }
 
@@ -90,7 +103,7 @@ impl<'a> Rewrite<'a> {
     fn guess_sources(&self, route: &Probed<'_>, upstream: &str) -> Vec<String> {
         let mut starts = vec![route.start];
         let mut spliced = Vec::new();
-        if let Self::Regex { regex, substitution, texts } = self {
+        if let Self::Regex { regex, substitution, texts, .. } = self {
             starts.push(literal_start(regex.as_str()));
             starts.extend(route.route.node.text("match.safe_regex.regex").map(literal_start));
             let texts =
@@ -99,10 +112,16 @@ impl<'a> Rewrite<'a> {
             spliced = undo_in_middle(upstream, substitution, texts);
         }
 
+        // After a rewrite of the route's prefix, only one ending is possible.
+        let offsets = match self {
+            Self::Start { replaced: Some(bytes), start } if *bytes == route.start.len() => {
+                start.len()..=start.len()
+            }
+            Self::None | Self::Start { .. } | Self::Regex { .. } => 0..=upstream.len(),
+        };
+
         let mut paths = Vec::new();
-        for (head, end) in
-            (0..=upstream.len()).filter_map(|offset| upstream.split_at_checked(offset))
-        {
+        for (head, end) in offsets.filter_map(|offset| upstream.split_at_checked(offset)) {
             // Skip guesses that glue two words together. A rewrite of `/orders` to `/` does turn
             // `/orderspayments` into `/payments`, but no client sends that.
             let joins_words = |start: &str| {

@@ -1,7 +1,7 @@
 //! Applies edits to a parsed YAML or JSON document. The result is a `Draft`, in which list items
 //! remember their old index, so that the editor can keep their text.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::change::{Action, Change};
 use super::path::{Step, first_step};
@@ -35,12 +35,7 @@ impl Draft {
             let item = |(index, item)| Self { origin: Some(index), ..Self::new(item) };
             Content::List(items.iter().enumerate().map(item).collect())
         } else if let Some(map) = value.as_object() {
-            let mut fields: Vec<_> = map.iter().collect();
-            fields.sort_by_key(|(name, value)| {
-                let rank = FIRST_FIELDS.iter().position(|first| first == name);
-                (rank.unwrap_or(FIRST_FIELDS.len()), value.is_array() || value.is_object())
-            });
-            let fields = fields.into_iter().map(|(name, value)| (name.clone(), Self::new(value)));
+            let fields = in_usual_order(map).map(|(name, value)| (name.clone(), Self::new(value)));
             Content::Map(fields.collect())
         } else {
             Content::Scalar(value.clone())
@@ -84,7 +79,10 @@ impl Draft {
             return self.change_here(change);
         }
 
-        let names: Vec<&str> = self.members().into_iter().filter_map(|(name, _)| name).collect();
+        let names: Vec<&str> = match &self.content {
+            Content::Map(fields) => fields.iter().map(|(name, _)| name.as_str()).collect(),
+            Content::Scalar(_) | Content::List(_) => Vec::new(),
+        };
         let (step, rest) = first_step(path, &names).ok_or("invalid path")?;
         let removes = change.action == Action::Remove;
         if self.is_null() && !removes {
@@ -109,7 +107,10 @@ impl Draft {
                 Ok(())
             }
             (Content::List(items), Step::Item(index)) => {
-                match items.iter().position(|item| item.origin == Some(index)) {
+                // Most items are still at their old index.
+                let is_wanted = |item: &Self| item.origin == Some(index);
+                let unmoved = items.get(index).is_some_and(is_wanted).then_some(index);
+                match unmoved.or_else(|| items.iter().position(is_wanted)) {
                     Some(position) if removes && rest.is_empty() => drop(items.remove(position)),
                     Some(position) => items[position].change_at(rest, change)?,
                     None if removes => {}
@@ -162,26 +163,33 @@ impl Draft {
 
     /// Changes this draft into `value`. List items that stay keep their origin, and so their text.
     fn assign(&mut self, value: &Value) {
-        match (&mut self.content, Self::new(value).content) {
-            (Content::Map(fields), Content::Map(wanted)) => {
-                fields.retain(|(name, _)| value.get(name).is_some());
-                for (name, new) in wanted {
-                    match fields.iter_mut().find(|(existing, _)| *existing == name) {
-                        Some((_, field)) => field.assign(&value[&name]),
-                        None => fields.push((name, new)),
+        match (&mut self.content, value) {
+            (Content::Map(fields), Value::Object(wanted)) => {
+                fields.retain(|(name, _)| wanted.contains_key(name));
+                for (name, wanted) in in_usual_order(wanted) {
+                    match fields.iter_mut().find(|(existing, _)| existing == name) {
+                        Some((_, field)) => field.assign(wanted),
+                        None => fields.push((name.clone(), Self::new(wanted))),
                     }
                 }
             }
-            (Content::List(items), Content::List(_)) => {
-                assign_items(items, value.as_array().map_or(&[], Vec::as_slice));
-            }
-            (content, wanted) => *content = wanted,
+            (Content::List(items), Value::Array(wanted)) => assign_items(items, wanted),
+            (content, _) => *content = Self::new(value).content,
         }
     }
 
     const fn is_null(&self) -> bool {
         matches!(self.content, Content::Scalar(Value::Null))
     }
+}
+
+fn in_usual_order(map: &Map<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
+    let mut fields: Vec<_> = map.iter().collect();
+    fields.sort_by_key(|(name, value)| {
+        let rank = FIRST_FIELDS.iter().position(|first| first == name);
+        (rank.unwrap_or(FIRST_FIELDS.len()), value.is_array() || value.is_object())
+    });
+    fields.into_iter()
 }
 
 /// Keeps the items that are still wanted. Others are changed into the new items at their place.

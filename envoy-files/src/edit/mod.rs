@@ -32,7 +32,7 @@ use self::editor::Editor;
 use self::render::Style;
 use self::syntax::Syntax;
 use crate::input::{Document, InputError};
-use crate::yaml::Yaml;
+use crate::yaml::{Yaml, check_limits};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -68,7 +68,8 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
     for change in changes {
         draft.change(change).map_err(|reason| refusal(change, reason))?;
     }
-    if let Some(edited) = verified(text, &syntax, &yaml, &draft) {
+    let too_large = |reason| invalid(format!("with Latchkey's changes, {reason}"));
+    if let Some(edited) = verified(text, &syntax, &yaml, &draft).map_err(too_large)? {
         return Ok(format!("{mark}{}", aliases::without_unused_anchors(edited)));
     }
 
@@ -77,7 +78,7 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
     // The edited text had the wrong value. Try each change alone, to name the one that fails.
     for change in changes.iter().take(SUSPECTS_MAX) {
         let mut draft = Draft::new(&yaml.value);
-        if draft.change(change).is_ok() && verified(text, &syntax, &yaml, &draft).is_none() {
+        if draft.change(change).is_ok() && verified(text, &syntax, &yaml, &draft) == Ok(None) {
             return Err(refusal(change, reason));
         }
     }
@@ -85,7 +86,15 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
 }
 
 /// Edits the text, and parses the result. `None` if that does not have the draft's value.
-fn verified(text: &str, syntax: &Syntax, old: &Yaml, draft: &Draft) -> Option<String> {
+///
+/// # Errors
+/// If the result exceeds a limit.
+fn verified(
+    text: &str,
+    syntax: &Syntax,
+    old: &Yaml,
+    draft: &Draft,
+) -> Result<Option<String>, String> {
     let expected = draft.value();
     // First write strings with several lines as blocks after `|`. A block would swallow a deeply
     // indented comment below it, so the second try uses quotes.
@@ -93,8 +102,9 @@ fn verified(text: &str, syntax: &Syntax, old: &Yaml, draft: &Draft) -> Option<St
         let style = Style::of(text, syntax, block_strings);
         let edited = Editor::edit(text, &style, syntax, &old.value, draft);
         if Yaml::read(&edited).is_ok_and(|new| new.value == expected) {
-            return Some(edited);
+            return Ok(Some(edited));
         }
+        check_limits(&edited)?;
     }
-    None
+    Ok(None)
 }

@@ -83,6 +83,13 @@ pub struct Findings {
     pub(crate) routes: RouteList,
 }
 
+impl Finding {
+    fn is_at(&self, lint: Lint, place: &Place) -> bool {
+        // A large file can have thousands of findings, and lines compare much faster than paths.
+        self.place.line == place.line && self.lint == lint && self.place == *place
+    }
+}
+
 impl Findings {
     /// Adds a finding, unless the same one exists at this place.
     pub(crate) fn add(
@@ -92,7 +99,7 @@ impl Findings {
         what: impl Into<String>,
         instead: impl Into<String>,
     ) {
-        let is_same = |known: &Finding| known.lint == lint && known.place == place;
+        let is_same = |known: &Finding| known.is_at(lint, &place);
         // What is wrong now replaces what would be wrong after a switch.
         self.all.retain(|known| !(known.is_after_switch && is_same(known)));
         if !self.all.iter().any(is_same) {
@@ -103,11 +110,7 @@ impl Findings {
     /// Adds what would be wrong if the rules that observe were switched to enforce.
     pub(crate) fn add_after_switch(&mut self, later: Self) {
         for finding in later.all {
-            if !self
-                .all
-                .iter()
-                .any(|known| known.lint == finding.lint && known.place == finding.place)
-            {
+            if !self.all.iter().any(|known| known.is_at(finding.lint, &finding.place)) {
                 self.all.push(Finding { is_after_switch: true, ..finding });
             }
         }

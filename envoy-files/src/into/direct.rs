@@ -63,7 +63,7 @@ pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
     }
 
     // A guarded path with `..` in it can take one of the other routes.
-    let skips_other_route = reach.others.iter().any(|route| {
+    let skips_other_route = reach.others(target).iter().any(|route| {
         let changes = |level: &Node<'_>| !header_changes(level, Side::Request).is_empty();
         let has_other_cluster = route.clusters().iter().any(|name| !clusters.contains(name));
         route.forwards() && (has_other_cluster || levels(route).iter().any(changes))

@@ -88,10 +88,11 @@ impl<'a> Case<'a> {
         // With the same routes, an execution takes the route of its request.
         let own = self.guard.manager;
         let rds_name = |manager: &Manager<'a>| manager.node.text("rds.route_config_name");
-        let table = |manager: &Manager<'a>| manager.node.get("route_config").map(|it| it.value());
+        let tables = own.node.get("route_config").zip(manager.node.get("route_config"));
         let has_same_routes = std::ptr::eq(manager, own)
             || rds_name(own).is_some_and(|name| rds_name(manager) == Some(name))
-            || (manager.restores_context() && table(own).is_some() && table(own) == table(manager));
+            || (manager.restores_context()
+                && tables.is_some_and(|(one, other)| self.gateway.are_equal(&one, &other)));
         if has_same_routes {
             return self.routes(rule);
         }

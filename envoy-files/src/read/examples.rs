@@ -14,7 +14,9 @@ use regex_automata::{Anchored, MatchKind};
 
 /// The search gives up after this many states. Some short patterns have millions.
 const STATES_MAX: usize = 50_000;
-const CACHE_BYTES: usize = 64 << 20;
+/// Many plain patterns need states in proportion to their size, so the limit grows with them.
+const STATES_PER_PATTERN_BYTE: usize = 4;
+const CACHE_BYTES_PER_STATE: usize = 1_400;
 
 /// How many texts [`matched_by`] returns.
 const TEXTS_MAX: usize = 16;
@@ -41,7 +43,15 @@ pub(crate) fn patterns(matches: &Match) -> impl Iterator<Item = String> {
 
 /// A pattern that matches only `text`.
 pub(crate) fn literal(text: &str) -> String {
-    text.bytes().map(|byte| format!(r"\x{byte:02x}")).collect()
+    let mut pattern = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || byte == b'/' {
+            pattern.push(byte.into());
+        } else {
+            pattern += &format!(r"\x{byte:02x}");
+        }
+    }
+    pattern
 }
 
 /// Whether `pattern` can match `text`, or with `is_prefix` anything that begins with it. `None` if
@@ -78,7 +88,10 @@ pub(super) fn can_match(
 pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
     let patterns = patterns.iter().map(String::as_str).chain([PLAIN]);
     let patterns: Vec<_> = patterns.map(|pattern| format!("(?:{pattern})$")).collect();
-    let config = DFA::config().match_kind(MatchKind::All).cache_capacity(CACHE_BYTES);
+    let pattern_bytes: usize = patterns.iter().map(String::len).sum();
+    let states_max = STATES_MAX + pattern_bytes * STATES_PER_PATTERN_BYTE;
+    let config =
+        DFA::config().match_kind(MatchKind::All).cache_capacity(states_max * CACHE_BYTES_PER_STATE);
     let dfa = DFA::builder()
         // Clearing the cache would invalidate the states in the queue.
         .configure(config.minimum_cache_clear_count(Some(0)))
@@ -112,7 +125,7 @@ pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
                 queue.push_back((next, format!("{path}{}", char::from(byte))));
             }
         }
-        if seen.len() > STATES_MAX {
+        if seen.len() > states_max {
             return None;
         }
     }

@@ -44,7 +44,8 @@ impl<'a> VirtualHosts<'a> {
     }
 
     /// The virtual hosts that requests to `hosts` can take. If `hosts` is empty, all of them.
-    pub(super) fn for_hosts(mut self, hosts: &[Host]) -> Vec<Node<'a>> {
+    /// Each comes with its position.
+    pub(super) fn for_hosts(self, hosts: &[Host]) -> Vec<(usize, Node<'a>)> {
         let mut chosen = Vec::new();
         for host in hosts {
             if let Host::Exact(name) = host {
@@ -56,8 +57,9 @@ impl<'a> VirtualHosts<'a> {
             let is_below = |host: &Host| matches!(host, Host::Below(end) if is_below(domain, end));
             chosen.contains(&domain) || hosts.iter().any(is_below)
         };
-        self.all.retain(|host| hosts.is_empty() || host.texts("domains").into_iter().any(may_fit));
-        self.all
+        let all = self.all.into_iter().enumerate();
+        all.filter(|(_, host)| hosts.is_empty() || host.texts("domains").into_iter().any(may_fit))
+            .collect()
     }
 
     /// The domains that Envoy can choose for this name, with or without a port.
@@ -102,16 +104,18 @@ fn best_fit<'a>(domains: &[&'a str], authority: &str) -> Option<(Fit, &'a str)> 
 }
 
 fn fit(domain: &str, authority: &str) -> Option<Fit> {
+    // Most domains are exact, and a file can have thousands.
+    if !domain.starts_with('*') && !domain.ends_with('*') {
+        return domain.eq_ignore_ascii_case(authority).then_some(Fit::Exact);
+    }
+
     let domain = domain.to_ascii_lowercase();
     // A wildcard stands for at least one character.
     let is_long_enough = authority.len() >= domain.len();
     match (domain.strip_prefix('*'), domain.strip_suffix('*')) {
         (Some(""), _) => Some(Fit::Any),
         (Some(end), _) => (is_long_enough && authority.ends_with(end)).then_some(Fit::End),
-        (None, Some(start)) => {
-            (is_long_enough && authority.starts_with(start)).then_some(Fit::Start)
-        }
-        (None, None) => (domain == authority).then_some(Fit::Exact),
+        (None, start) => (is_long_enough && authority.starts_with(start?)).then_some(Fit::Start),
     }
 }
 

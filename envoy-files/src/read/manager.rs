@@ -1,7 +1,9 @@
 //! Reads a listener's HTTP connection managers, each as a `Manager` with its filter chain, HTTP
 //! filters and upgrades.
 
+use super::index::Memo;
 use super::{Filter, Node, RESTORE};
+use crate::node::NodeId;
 
 /// An HTTP connection manager.
 pub(crate) struct Manager<'a> {
@@ -15,6 +17,7 @@ pub(crate) struct Manager<'a> {
     pub(crate) filters: Vec<Filter<'a>>,
     /// The upgrades that have other filters than these.
     pub(crate) upgrades: Vec<Upgrade<'a>>,
+    settings: Memo<NodeId, String>,
 }
 
 /// An item of `upgrade_configs` with its own filters.
@@ -53,7 +56,14 @@ impl<'a> Manager<'a> {
             .map(|node| Upgrade { filters: read_filters(node.items("filters")), node })
             .filter(|upgrade| !upgrade.filters.is_empty())
             .collect();
-        Self { listener: listener.clone(), chain: chain.clone(), node, filters, upgrades }
+        Self {
+            listener: listener.clone(),
+            chain: chain.clone(),
+            node,
+            filters,
+            upgrades,
+            settings: Memo::default(),
+        }
     }
 
     pub(crate) fn listener_name(&self) -> &'a str {
@@ -113,6 +123,10 @@ impl<'a> Manager<'a> {
 
     /// A filter's configuration with those of all routes for it, as text.
     pub(crate) fn settings(&self, filter: &Filter<'_>) -> String {
+        self.settings.get(filter.node.id(), || self.collect_settings(filter))
+    }
+
+    fn collect_settings(&self, filter: &Filter<'_>) -> String {
         let mut levels: Vec<_> = self.node.get("route_config").into_iter().collect();
         for host in self.node.items("route_config.virtual_hosts") {
             levels.extend(host.items("routes"));

@@ -9,6 +9,7 @@ use latchkey_core::config::{PathMatch, Rule};
 use regex_lite::Regex;
 
 use super::examples::{self, literal};
+use super::starts::start_of_regex;
 use crate::node::{Node, has_placeholder};
 
 /// The fields that only say which paths a route takes.
@@ -156,6 +157,18 @@ impl<'a> Matcher<'a> {
         }
     }
 
+    /// Like [`Self::start`], but also for a pattern.
+    pub(crate) fn common_start(&self) -> &'a str {
+        match self.paths {
+            Paths::Regex(pattern) => start_of_regex(pattern),
+            Paths::Template(template) if template.is_ascii() => {
+                template.split(['{', '}', '*']).next().unwrap_or_default()
+            }
+            Paths::Prefix(path) | Paths::Exact(path) | Paths::Separated(path) => path,
+            Paths::Template(_) | Paths::Unknown => "",
+        }
+    }
+
     /// Its paths, without their query. `None` if we cannot tell.
     pub(crate) fn path_regex(&self) -> Option<Regex> {
         let flag = if self.ignores_case { "i" } else { "" };
@@ -247,16 +260,12 @@ impl<'a> Matcher<'a> {
     }
 
     /// For a rule whose path is the regular expression `pattern`. The result is never `All`.
-    ///
-    /// Rules also match a path in its resolved form, which can differ from the first `.`, `;` or
-    /// `%` on. So only the route's text before these can show that `pattern` cannot match.
     fn by_regex_of_rule(&self, pattern: &str) -> Overlap {
-        let start = self.start().split(['.', ';', '%', '?']).next().unwrap_or_default();
         let is_prefix = true;
         let ignores_case = true;
         let can_match = examples::can_match(
             &format!("^(?:{pattern})$"),
-            start.trim_end_matches('/'),
+            plain_start(self.start()),
             is_prefix,
             ignores_case,
         );
@@ -286,6 +295,20 @@ impl<'a> Matcher<'a> {
         let takes_some = spellings.iter().any(|overlap| *overlap != Overlap::None);
         Overlap::new(takes_all, takes_some)
     }
+}
+
+/// The part of a route's `start` that can show that a rule's regular expression does not match.
+///
+/// Rules also match a path in its resolved form, which can differ from the first `.`, `;` or `%` on.
+pub(super) fn plain_start(start: &str) -> &str {
+    let plain = start.split(['.', ';', '%', '?']).next().unwrap_or_default();
+    if plain.is_ascii() { plain.trim_end_matches('/') } else { "" }
+}
+
+/// The whole segments of a rule's template before its first name.
+pub(super) fn start_of_template(template: &str) -> &str {
+    let fixed = template.split('{').next().unwrap_or_default();
+    &fixed[..fixed.rfind('/').map_or(0, |slash| slash + 1)]
 }
 
 /// What all paths of a rule's template begin with.

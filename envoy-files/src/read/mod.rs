@@ -14,6 +14,7 @@ mod filter;
 mod grpc;
 mod guard;
 mod hosts;
+mod index;
 pub(crate) mod jwt;
 mod manager;
 mod matcher;
@@ -22,6 +23,7 @@ mod routes;
 mod routing;
 mod script;
 mod spellings;
+mod starts;
 mod unreadable;
 
 use latchkey_core::config::Config;
@@ -44,12 +46,14 @@ pub(crate) use filter::{
 };
 pub(crate) use guard::Guard;
 pub(crate) use hosts::VirtualHosts;
+use index::Index;
 pub(crate) use manager::{Manager, is_set};
 pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
 pub(crate) use routes::{RULE, Route, Traffic, draws_cluster};
-pub(crate) use routing::{Choice, Handling, Routing, handling, handlings};
+pub(crate) use routing::{Choice, Handling, Routing, RuleIndex, handling, handlings};
 pub(crate) use script::plain_code;
 pub(crate) use spellings::Dots;
+pub(crate) use starts::{Starts, in_order, start_of_regex};
 
 /// The cluster of the internal listener, for rules that name none.
 pub(crate) const EXECUTE_CLUSTER: &str = "latchkey_execute";
@@ -78,6 +82,7 @@ pub(crate) struct Gateway<'a> {
     route_configs: Vec<Node<'a>>,
     /// Filters that listeners only name (`config_discovery`).
     extensions: Vec<Node<'a>>,
+    index: Index,
 }
 
 /// Where a cluster leads that should lead to an internal listener.
@@ -190,11 +195,6 @@ impl<'a> Gateway<'a> {
         &self.clusters
     }
 
-    /// The cluster with this name.
-    pub(crate) fn cluster(&self, name: &str) -> Option<&Node<'a>> {
-        self.clusters.iter().find(|cluster| cluster.text("name") == Some(name))
-    }
-
     /// A route's clusters that are in the file, with the members of aggregate and composite ones.
     pub(crate) fn clusters_of(&self, route: &Route<'_>) -> Vec<&Node<'a>> {
         let mut all = Vec::new();
@@ -260,7 +260,7 @@ impl<'a> Gateway<'a> {
             }
             let of_user = self.managers.iter().filter(|other| !is_generated(&other.listener));
             let mut tables = of_user.filter_map(|other| other.node.get("route_config"));
-            return Some(tables.find(|table| table.value() == inline.value()).unwrap_or(inline));
+            return Some(tables.find(|table| self.are_equal(table, &inline)).unwrap_or(inline));
         }
         let name = manager.node.text("rds.route_config_name")?;
         self.route_configs.iter().find(|config| config.text("name") == Some(name)).cloned()

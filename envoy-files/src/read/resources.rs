@@ -1,6 +1,6 @@
 //! Collects listeners, routes and clusters from a bootstrap, an xDS file or a `/config_dump`.
 
-use super::{Gateway, Manager, Node};
+use super::{Gateway, Index, Manager, Node};
 use crate::yaml::{FILES, Yaml};
 
 /// The listener in our manifests for Istio that only keeps the filter's VM alive. No request can
@@ -39,6 +39,7 @@ impl<'a> Gateway<'a> {
             clusters: all("static_resources.clusters", "Cluster"),
             route_configs: all("static_resources.route_configs", "RouteConfiguration"),
             extensions,
+            index: Index::default(),
         }
     }
 
@@ -71,6 +72,7 @@ impl<'a> Gateway<'a> {
             clusters: all_clusters,
             route_configs: routes.resources("dynamic_route_configs", "route_config"),
             extensions,
+            index: Index::default(),
         }
     }
 }

@@ -1,9 +1,13 @@
 //! Finds the Envoy routes that the requests of a Latchkey rule (its `Traffic`) can take, and reads
 //! their settings.
 
+use std::collections::BTreeSet;
+
 use latchkey_core::config::{NO_RULE, PathMatch, Rule};
 
-use super::{Filter, Gateway, Manager, Matcher, Node, Overlap, VirtualHosts, overlap};
+use super::index::HostIndex;
+use super::{Filter, Gateway, Manager, Matcher, Node, Overlap, VirtualHosts, in_order, overlap};
+use crate::node::NodeId;
 
 /// The metadata with which a route names its rule.
 pub(crate) const RULE: &str = "metadata.filter_metadata.latchkey.rule";
@@ -30,12 +34,18 @@ pub(crate) struct Traffic<'a> {
     paths: &'a [PathMatch],
 }
 
-/// How one path of a rule relates to a route.
-struct RouteMatch {
-    /// How many of the path's requests take the route.
-    overlap: Overlap,
-    /// Whether the rule guards the requests that take the route.
-    is_guarded: bool,
+/// All that the routes of some [`Traffic`] depend on.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct RoutesQuery {
+    manager: NodeId,
+    traffic: String,
+}
+
+/// A route's place in its table.
+#[derive(Clone, Copy)]
+pub(super) struct RoutePosition {
+    host: usize,
+    route: usize,
 }
 
 impl<'a> Traffic<'a> {
@@ -51,75 +61,58 @@ impl<'a> Traffic<'a> {
         Self { rule, is_before_filter: false, paths }
     }
 
-    /// Each of its paths, also as these routes spell it. `None` stands for any path.
-    fn paths(self, routes: &[Node<'_>]) -> Vec<Option<PathMatch>> {
+    fn query(self, manager: &Manager<'_>) -> RoutesQuery {
+        let Rule { name, matches, .. } = self.rule;
+        let paths = self.paths.iter().map(|path| match path {
+            PathMatch::Prefix(text) => ("prefix", text.as_str()),
+            PathMatch::Exact(text) => ("exact", text.as_str()),
+            PathMatch::Regex(regex) => {
+                regex.template().map_or(("regex", regex.pattern()), |text| ("template", text))
+            }
+        });
+        let lists = (Vec::from_iter(paths), Vec::from_iter(matches.all_methods()), &matches.hosts);
+        let traffic = format!("{:?}", (name, self.is_before_filter, matches.ignore_case, lists));
+        RoutesQuery { manager: manager.node.id(), traffic }
+    }
+
+    /// Each of its paths, also as these `routes` spell it. `None` stands for any path.
+    fn paths(self, routes: &Node<'_>, index: &HostIndex) -> Vec<Option<PathMatch>> {
         if self.paths.is_empty() {
             return vec![None];
         }
 
         let mut paths = self.paths.to_vec();
-        if self.rule.matches.ignore_case {
-            for matcher in routes.iter().filter_map(Matcher::of) {
-                paths.extend(self.paths.iter().filter_map(|path| matcher.respell(path)));
-            }
+        for path in self.paths.iter().filter(|_| self.rule.matches.ignore_case) {
+            let near =
+                index.near(Some(path)).into_iter().filter_map(|position| routes.item(position));
+            paths.extend(near.filter_map(|route| Matcher::of(&route)?.respell(path)));
         }
         paths.into_iter().map(Some).collect()
     }
 
-    fn match_route(self, route: &Node<'_>, path: Option<&PathMatch>) -> RouteMatch {
-        let overlap = overlap(route, self.rule, path);
-        let named_rule = route.text(RULE);
-        if !self.is_before_filter {
-            return RouteMatch { overlap, is_guarded: true };
-        }
+    /// The positions of the `routes` of one virtual host that its guarded requests take.
+    fn positions(self, routes: &Node<'_>, index: &HostIndex) -> BTreeSet<usize> {
+        let naming = if self.is_before_filter { index.naming(&self.rule.name) } else { Vec::new() };
 
-        // A route that names this rule guards its requests whatever their path. One that names
-        // another rule does not. Without a name, only a rule that has paths applies.
-        match named_rule {
-            Some(name) if name == self.rule.name => {
-                RouteMatch { overlap: Overlap::Some, is_guarded: true }
-            }
-            Some(_) => RouteMatch { overlap, is_guarded: false },
-            None => RouteMatch { overlap, is_guarded: path.is_some() },
-        }
-    }
-}
+        let mut taken = BTreeSet::new();
+        for path in self.paths(routes, index) {
+            for position in in_order([&index.near(path.as_ref()), &naming]) {
+                let Some(route) = routes.item(position) else { continue };
+                let overlap = overlap(&route, self.rule, path.as_ref());
 
-impl<'a> Gateway<'a> {
-    /// All routes of this manager, if they are in this document.
-    pub(crate) fn all_routes(&self, manager: &Manager<'a>) -> Option<Vec<Route<'a>>> {
-        let config = self.route_config(manager)?;
-
-        let mut routes = Vec::new();
-        for host in config.items("virtual_hosts") {
-            for node in host.items("routes") {
-                routes.push(Route { config: config.clone(), host: host.clone(), node });
-            }
-        }
-        Some(routes)
-    }
-
-    /// This manager's routes for the rule's requests. Empty if the routes are not in this document.
-    pub(crate) fn routes(&self, manager: &Manager<'a>, traffic: Traffic<'_>) -> Vec<Route<'a>> {
-        let Some(config) = self.route_config(manager) else { return Vec::new() };
-        let hosts =
-            VirtualHosts::new(&manager.node, &config).for_hosts(&traffic.rule.matches.hosts);
-
-        let mut taken = Vec::new();
-        for host in hosts {
-            let routes = host.items("routes");
-            // The paths of which some requests have not found their route yet.
-            let mut unrouted = traffic.paths(&routes);
-            for node in routes {
-                let mut is_taken = false;
-                unrouted.retain(|path| {
-                    let RouteMatch { overlap, is_guarded } =
-                        traffic.match_route(&node, path.as_ref());
-                    is_taken |= overlap != Overlap::None && is_guarded;
-                    overlap != Overlap::All
-                });
-                if is_taken && !only_responds_to_upgrades(&node) {
-                    taken.push(Route { config: config.clone(), host: host.clone(), node });
+                // A route that names this rule guards its requests whatever their path. One that
+                // names another rule does not. Without a name, only a rule that has paths applies.
+                let (overlap, is_guarded) = match route.text(RULE) {
+                    _ if !self.is_before_filter => (overlap, true),
+                    Some(name) if name == self.rule.name => (Overlap::Some, true),
+                    Some(_) => (overlap, false),
+                    None => (overlap, path.is_some()),
+                };
+                if is_guarded && overlap != Overlap::None && !only_responds_to_upgrades(&route) {
+                    taken.insert(position);
+                }
+                if overlap == Overlap::All {
+                    break;
                 }
             }
         }
@@ -127,7 +120,96 @@ impl<'a> Gateway<'a> {
     }
 }
 
+impl<'a> Gateway<'a> {
+    /// All routes of this manager, if they are in this document.
+    pub(crate) fn all_routes(&self, manager: &Manager<'a>) -> Option<Vec<Route<'a>>> {
+        let config = self.route_config(manager)?;
+        Some(
+            config
+                .items("virtual_hosts")
+                .iter()
+                .flat_map(|host| Route::all_of(&config, host))
+                .collect(),
+        )
+    }
+
+    /// This manager's routes for the rule's requests. Empty if the routes are not in this document.
+    pub(crate) fn routes(&self, manager: &Manager<'a>, traffic: Traffic<'_>) -> Vec<Route<'a>> {
+        let Some(config) = self.route_config(manager) else { return Vec::new() };
+        let positions = self.index.routes.get(traffic.query(manager), || {
+            let mut positions = Vec::new();
+            for (host, node) in
+                VirtualHosts::new(&manager.node, &config).for_hosts(&traffic.rule.matches.hosts)
+            {
+                let Some(routes) = node.get("routes") else { continue };
+                let taken = traffic.positions(&routes, &self.host_index(&node));
+                positions.extend(taken.into_iter().map(|route| RoutePosition { host, route }));
+            }
+            positions.into()
+        });
+
+        let mut routes = Vec::new();
+        for of_host in positions.chunk_by(|one, next| one.host == next.host) {
+            let Some(host) = config.get("virtual_hosts").and_then(|all| all.item(of_host[0].host))
+            else {
+                continue;
+            };
+            routes.extend(Route::at(&config, &host, of_host.iter().map(|position| position.route)));
+        }
+        routes
+    }
+
+    /// The routes of one virtual host that may overlap the rule's paths, in order. Earlier routes
+    /// hide none of them.
+    pub(crate) fn routes_near(
+        &self,
+        config: &Node<'a>,
+        host: &Node<'a>,
+        rule: &Rule,
+    ) -> Vec<Route<'a>> {
+        let index = self.host_index(host);
+        Route::at(
+            config,
+            host,
+            in_order(rule.matches.paths.iter().map(|path| index.near(Some(path)))),
+        )
+    }
+
+    /// This manager's routes that name the rule in their metadata.
+    pub(crate) fn routes_naming(&self, manager: &Manager<'a>, rule: &Rule) -> Vec<Route<'a>> {
+        let Some(config) = self.route_config(manager) else { return Vec::new() };
+        let mut routes = Vec::new();
+        for host in config.items("virtual_hosts") {
+            routes.extend(Route::at(&config, &host, self.host_index(&host).naming(&rule.name)));
+        }
+        routes.retain(|route| route.node.text(RULE) == Some(&rule.name));
+        routes
+    }
+}
+
 impl<'a> Route<'a> {
+    /// The routes of a virtual host.
+    pub(crate) fn all_of(config: &Node<'a>, host: &Node<'a>) -> Vec<Self> {
+        let nodes = host.items("routes").into_iter();
+        nodes.map(|node| Self { config: config.clone(), host: host.clone(), node }).collect()
+    }
+
+    /// The routes at these positions of a virtual host.
+    fn at(
+        config: &Node<'a>,
+        host: &Node<'a>,
+        positions: impl IntoIterator<Item = usize>,
+    ) -> Vec<Self> {
+        let Some(list) = host.get("routes") else { return Vec::new() };
+        let nodes = positions.into_iter().filter_map(|position| list.item(position));
+        nodes.map(|node| Self { config: config.clone(), host: host.clone(), node }).collect()
+    }
+
+    /// One route of each virtual host among `routes`, which are in the order of the file.
+    pub(crate) fn one_per_host(routes: &[Self]) -> impl Iterator<Item = &Self> {
+        routes.chunk_by(|one, next| one.host.id() == next.host.id()).filter_map(<[Self]>::first)
+    }
+
     /// A field of the route's action, as `retry_policy`, or else of the virtual host.
     pub(crate) fn inherited(&self, field: &str) -> Option<Node<'a>> {
         self.node.at(&format!("route.{field}")).or_else(|| self.host.get(field))

@@ -1,12 +1,13 @@
 //! Predicts for `latchkey check` which Latchkey rule a request gets. A route can name the rule in
 //! its metadata.
 
-use latchkey_core::config::{Config, NO_RULE, OnUnmatched, Rule, Target};
+use latchkey_core::config::{Config, NO_RULE, OnUnmatched, PathMatch, Rule, Target};
 use latchkey_core::http::condition::Condition;
 use regex_lite::Regex;
 use serde_json::Value;
 
-use super::{Gateway, Guard, Matcher, Route, VirtualHosts};
+use super::matcher::{plain_start, start_of_template};
+use super::{Gateway, Guard, Matcher, Route, Starts, VirtualHosts, start_of_regex};
 use crate::node::snake_case;
 
 /// The routes of a filter's listener.
@@ -21,6 +22,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) domains: Vec<&'a str>,
     /// `None` for any path.
     pub(crate) path: Option<Regex>,
+    /// See [`Matcher::common_start`].
+    pub(crate) start: &'a str,
     pub(crate) matcher: Matcher<'a>,
     /// The route's whole `match` as text, if it asks for more than a known path and a method. We
     /// cannot evaluate such a condition, so only equal texts count as the same one.
@@ -60,7 +63,8 @@ impl<'a> Choice<'a> {
         };
 
         let domains = route.host.texts("domains");
-        Some(Self { route: route.clone(), domains, path, matcher, condition, rule: None })
+        let start = matcher.common_start();
+        Some(Self { route: route.clone(), domains, path, start, matcher, condition, rule: None })
     }
 
     pub(crate) fn has_path(&self, path: &str) -> bool {
@@ -103,6 +107,17 @@ pub(crate) enum Handling {
 }
 
 impl Handling {
+    /// From the index of the rule that matches `target`.
+    fn of(config: &Config, rule: Option<usize>, target: &Target<'_>) -> Self {
+        match rule {
+            Some(index) => Self::Rule(index),
+            None if config.on_unmatched == OnUnmatched::Reject && target.is_unsafe() => {
+                Self::Reject
+            }
+            None => Self::Pass,
+        }
+    }
+
     pub(crate) fn rule(self, config: &Config) -> Option<&Rule> {
         if let Self::Rule(index) = self { config.rules.get(index) } else { None }
     }
@@ -153,11 +168,36 @@ pub(crate) fn handling(config: &Config, named: Option<&str>, target: &Target<'_>
         None => config.rule_for(target),
     };
 
-    match rule {
-        Some((index, _)) => Handling::Rule(index),
-        None if config.on_unmatched == OnUnmatched::Reject && target.is_unsafe() => {
-            Handling::Reject
+    Handling::of(config, rule.map(|(index, _)| index), target)
+}
+
+/// A filter's rules, by how their paths begin.
+pub(crate) struct RuleIndex(Starts);
+
+impl RuleIndex {
+    pub(crate) fn new(config: &Config) -> Self {
+        let mut starts = Starts::default();
+        for (position, rule) in config.rules.iter().enumerate() {
+            for path in &rule.matches.paths {
+                let start = match path {
+                    PathMatch::Prefix(text) | PathMatch::Exact(text) => text,
+                    PathMatch::Regex(regex) => regex
+                        .template()
+                        .map_or_else(|| start_of_regex(regex.pattern()), start_of_template),
+                };
+                starts.insert(plain_start(start), position);
+            }
         }
-        None => Handling::Pass,
+        Self(starts)
+    }
+
+    /// [`handling`] for a route that names no rule, and a `path` that has only one spelling.
+    pub(crate) fn handling(&self, config: &Config, path: &str, target: &Target<'_>) -> Handling {
+        let mut near = self.0.before(path).into_iter();
+        Handling::of(
+            config,
+            near.find(|index| config.rules[*index].matches.matches(target)),
+            target,
+        )
     }
 }

@@ -1,6 +1,8 @@
 //! Finds the routes that a rule's requests take if they spell their path in another way. A rule for
 //! `/v1/payments` also guards `/V1/payments` and `/public/../v1/payments`.
 
+use std::collections::HashSet;
+
 use latchkey_core::config::Rule;
 
 use super::{ANY_METHOD, Gateway, Manager, Matcher, Overlap, RULE, Route, Traffic, overlap};
@@ -21,17 +23,31 @@ impl<'a> Gateway<'a> {
         rule: &Rule,
         dots: Dots,
     ) -> Vec<Route<'a>> {
-        let usual_routes = self.routes(manager, Traffic::before(rule));
-        let mut routes = self.all_routes(manager).unwrap_or_default();
-        routes.retain(|route| {
-            let has_host = rule.matches.hosts.is_empty()
-                || usual_routes.iter().any(|usual| usual.host.path() == route.host.path());
-            let is_exact =
-                route.node.at("match.path").or(route.node.at("match.connect_matcher")).is_some();
-            let takes_dots = dots == Dots::Pass && !is_exact && !rule.matches.paths.is_empty();
+        let Some(config) = self.route_config(manager) else { return Vec::new() };
+        let hosts = if rule.matches.hosts.is_empty() {
+            config.items("virtual_hosts")
+        } else {
+            let usual = self.routes(manager, Traffic::before(rule));
+            Route::one_per_host(&usual).map(|route| route.host.clone()).collect()
+        };
 
-            has_host && route.node.text(RULE).is_none() && (takes_dots || is_fallback(route, rule))
-        });
+        let has_dots = dots == Dots::Pass && !rule.matches.paths.is_empty();
+        let mut routes = Vec::new();
+        for host in &hosts {
+            let near = self.routes_near(&config, host, rule).into_iter();
+            let fallbacks: Vec<_> = near.filter(|route| is_fallback(route, rule)).collect();
+            if !has_dots {
+                routes.extend(fallbacks);
+                continue;
+            }
+
+            let fallbacks: HashSet<_> = fallbacks.iter().map(|route| route.node.id()).collect();
+            routes.extend(Route::all_of(&config, host).into_iter().filter(|route| {
+                let exact = route.node.at("match.path").or(route.node.at("match.connect_matcher"));
+                exact.is_none() || fallbacks.contains(&route.node.id())
+            }));
+        }
+        routes.retain(|route| route.node.text(RULE).is_none());
         routes
     }
 }

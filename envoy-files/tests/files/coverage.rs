@@ -126,6 +126,18 @@ fn a_huge_list_is_cut_and_keeps_the_guarded_routes() {
 }
 
 #[test]
+fn a_bypass_is_found_among_many_routes_that_rewrite_to_one_prefix() {
+    // Comparing all pairs of these routes would spend the check's budget before the last route.
+    let route = |number| {
+        format!("{{ match: {{ prefix: /api/r{number}/ }}, route: {{ prefix_rewrite: /v1/ }} }}, ")
+    };
+    let routes: String = (0..300).map(route).collect();
+    let it = gateway("paths: [/api/]", &format!("{routes}{{ match: {{ prefix: / }} }}"));
+    assert_says(&it, Lint::RouteBypassesRule, "`POST /v1/` is unguarded");
+    assert_eq!(said(&it, Lint::NotJudged), "");
+}
+
+#[test]
 fn says_why_no_request_reaches_a_rule() {
     let by_regex = r"regex_rewrite: { pattern: { regex: '^/api/(.*)' }, substitution: '/\1' }";
     for (rule, routes, advice) in [

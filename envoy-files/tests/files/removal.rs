@@ -51,6 +51,16 @@ fn a_removal_gives_back_every_byte() {
 }
 
 #[test]
+fn many_routes_may_share_an_anchor() {
+    let route = |number| format!("{{ match: {{ path: /r{number} }}, route: *action }}, ");
+    let routes: String = (0..120).map(route).collect();
+    let text = format!("{:#}", envoy().0)
+        .replacen('{', "{ node: { metadata: &action { cluster: payments } },", 1)
+        .replace(r#""routes": ["#, &format!(r#""routes": [{routes}"#));
+    assert_eq!(removed(&added(&text, &with_rules(RULES))).text, text);
+}
+
+#[test]
 fn a_removal_after_several_runs_gives_back_the_first_file() {
     let mut text = added(OWN, &IntoRequest { observe: true, ..with_rules(RULES) });
     let slow = RULES.replace(r#""client""#, r#""execute": { "timeout_ms": 400000 }, "client""#);

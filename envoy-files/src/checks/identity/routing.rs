@@ -4,6 +4,8 @@
 //! Suppose that `x-brand` chooses the cluster, and one client sends both brands the same key and
 //! body. The second brand's request never runs, and gets the first brand's response.
 
+use std::collections::HashSet;
+
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::is_compared_by_default;
 use serde_json::Value;
@@ -45,9 +47,19 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let mut routes = case.routes(rule);
     routes.retain(Route::forwards);
 
+    // The virtual hosts whose routes lead to several services.
+    let mut mixed_hosts = HashSet::new();
+    for pair in routes.windows(2) {
+        if pair[0].host.id() == pair[1].host.id() && destination(&pair[0]) != destination(&pair[1])
+        {
+            mixed_hosts.insert(pair[0].host.id());
+        }
+    }
+
     let mut reported = Vec::new();
     for route in &routes {
-        for Selector { header, setting } in selectors(case, route, &routes) {
+        let has_mixed_host = mixed_hosts.contains(&route.host.id());
+        for Selector { header, setting } in selectors(case, route, &routes, has_mixed_host) {
             if is_compared(rule, &header) || reported.contains(&header) {
                 continue;
             }
@@ -74,15 +86,21 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
 }
 
 /// The headers that lead a request to `route` instead of another service among `routes`, and those
-/// by which `route` itself chooses.
-fn selectors<'a>(case: &Case<'a>, route: &Route<'a>, routes: &[Route<'a>]) -> Vec<Selector<'a>> {
+/// by which `route` itself chooses. `has_mixed_host` says that its own virtual host has another service.
+fn selectors<'a>(
+    case: &Case<'a>,
+    route: &Route<'a>,
+    routes: &[Route<'a>],
+    has_mixed_host: bool,
+) -> Vec<Selector<'a>> {
     let mut all = Vec::new();
-    let mut others = routes.iter().filter(|other| destination(other) != destination(route));
-
-    if others.clone().any(|other| other.host.path() != route.host.path()) {
+    let is_elsewhere = |other: &Route<'a>| {
+        other.host.id() != route.host.id() && destination(other) != destination(route)
+    };
+    if route.config.get("vhost_header").is_some() && routes.iter().any(is_elsewhere) {
         all.extend(Selector::header(&route.config, "vhost_header"));
     }
-    if others.any(|other| other.host.path() == route.host.path()) {
+    if has_mixed_host {
         for condition in route.node.items("match.headers") {
             all.extend(Selector::header(&condition, "name"));
         }

@@ -5,6 +5,8 @@
 //! upstream in a new call through an internal listener, `inner`, which sees nothing of the client's
 //! connection. A *command* is a placeholder in Envoy's format strings, such as `%CONNECTION_ID%`.
 
+use std::collections::HashSet;
+
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::http::classify::OUTCOME_HEADER;
 use latchkey_core::request::headers::NO_PER_TRY_TIMEOUT;
@@ -43,6 +45,7 @@ const FOR_SHARED_ROUTES: &str = "a `header_mutation` filter before Latchkey that
 const ONLY_FIRST: &str = "this filter only in the first listener, before the Latchkey filter";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    let mut seen_managers = HashSet::new();
     for rule in &case.config.rules {
         if rule.execute == Execute::Attached {
             check_filters_after(case, rule, found);
@@ -67,7 +70,9 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
                 check_filter_inputs(case, inner, filter, found);
                 check_filter_repeats(case, inner, rule, filter, found);
             }
-            check_hedged_clusters(case, inner, found);
+            if seen_managers.insert(inner.node.id()) {
+                check_hedged_clusters(case, inner, found);
+            }
         }
     }
 }

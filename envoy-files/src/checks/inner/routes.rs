@@ -156,9 +156,8 @@ fn copy_of<'a>(
     rule: &Rule,
     route: &Route<'a>,
 ) -> Option<Route<'a>> {
-    let all = case.gateway.all_routes(inner)?;
-    if let Some(shared) = all.into_iter().find(|own| own.node.path() == route.node.path()) {
-        return Some(shared);
+    if case.gateway.route_config(inner)?.id() == route.config.id() {
+        return Some(route.clone());
     }
 
     let example = example(rule, route);

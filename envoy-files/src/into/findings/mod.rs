@@ -11,7 +11,7 @@ use latchkey_core::config::{Config, Execute, RuleMode};
 
 pub(super) use self::outdated::difference;
 use self::outdated::outdated;
-use super::fit::fit;
+use super::fit::{Wanted, fit};
 use super::obstacles::Obstacle;
 use super::plan::{Plan, Target};
 use super::reach::Reach;
@@ -46,7 +46,7 @@ pub(crate) fn check<'a>(
         // `fit` clears a source's list of unreadable values, which the caller has yet to report. So
         // it gets a clone.
         let copy = source.clone();
-        if let Err(IntoError::Refused(refusals)) = fit(&copy, &copy, &request) {
+        if let Err(IntoError::Refused(refusals)) = fit(&copy, &copy, &request, Wanted::Errors) {
             let is_after_switch = false;
             add_refusals(&refusals, is_after_switch, found);
         }
@@ -91,7 +91,8 @@ pub(crate) fn compare_rules(source: &Source, rules: &Document) -> RulesCopy {
     // Both sides pass `--into`, so a field that `--into` fills in is no difference.
     let configs_with = |rules: Option<Document>| {
         let copy = source.clone();
-        let (_, new) = fit(&copy, &copy, &IntoRequest::for_same_listeners(rules)).ok()?;
+        let (_, new) =
+            fit(&copy, &copy, &IntoRequest::for_same_listeners(rules), Wanted::Errors).ok()?;
         Some(configs(&new))
     };
     let Some(present) = configs_with(None) else { return RulesCopy::Unknown };

@@ -22,6 +22,14 @@ use crate::{change, checks, coverage, removal};
 
 const STOP_GUARDING: &str = ". If you mean to stop guarding them, add `--stop-guarding`";
 
+/// What the caller wants to know about the new file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wanted {
+    AllFindings,
+    /// This saves the costly comparison of routes and rules, which finds no errors.
+    Errors,
+}
+
 /// Adds Latchkey to Envoy's configuration, or updates it there.
 ///
 /// # Errors
@@ -29,13 +37,13 @@ const STOP_GUARDING: &str = ". If you mean to stop guarding them, add `--stop-gu
 pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError> {
     let source = Source::new(envoy, &request.resources)?;
     let before = source.gathered()?;
-    let (mut fitted, new) = fit(&source, &source, request)?;
+    let (mut fitted, new) = fit(&source, &source, request, Wanted::AllFindings)?;
 
     // Run once more without any request for a change. The findings and reasons of that run are
     // those that the user has already been told, so they need not be printed again.
     let nothing =
         IntoRequest { listener: request.listener.clone(), ..IntoRequest::for_same_listeners(None) };
-    if let Ok((unchanged, refreshed)) = fit(&source, &source, &nothing) {
+    if let Ok((unchanged, refreshed)) = fit(&source, &source, &nothing, Wanted::AllFindings) {
         let known: Vec<_> = unchanged.findings.all().iter().map(identity).collect();
         let is_known = |finding: &Finding| known.as_slice().contains(&identity(finding));
         fitted.unchanged_findings = fitted.findings.take(is_known).len();
@@ -71,8 +79,9 @@ pub(super) fn fit(
     old: &Source,
     source: &Source,
     request: &IntoRequest,
+    wanted: Wanted,
 ) -> Result<(Fitted, Source), IntoError> {
-    let (fitted, new) = fit_with(old, source, request, None)?;
+    let (fitted, new) = fit_with(old, source, request, wanted, None)?;
     if fitted.findings.all().iter().all(|finding| finding.lint != Lint::ListeningFillsCluster) {
         return Ok((fitted, new));
     }
@@ -82,7 +91,7 @@ pub(super) fn fit(
     // fits these clusters.
     let new_gateway = Gateway::new(&new.file().name, &new.yaml);
     let listening_max = checks::listening_max_that_fits(&new_gateway, new.file())?;
-    fit_with(old, source, request, listening_max)
+    fit_with(old, source, request, wanted, listening_max)
 }
 
 /// One pass of [`fit`]. `listening_max` limits the calls that wait for a late response.
@@ -90,6 +99,7 @@ fn fit_with(
     old: &Source,
     source: &Source,
     request: &IntoRequest,
+    wanted: Wanted,
     listening_max: Option<u64>,
 ) -> Result<(Fitted, Source), IntoError> {
     // Forget the unreadable values so far. Only a value that this plan needs may stop it.
@@ -108,7 +118,7 @@ fn fit_with(
     let gathered = source.gathered()?;
     let new = share_routes(gathered.changed(&plan.changes)?, &names)?;
     let new = removal::with_record(&old.gathered()?, new)?;
-    let mut findings = check_result(&gathered, &new)?;
+    let mut findings = check_result(&gathered, &new, wanted)?;
     let dropped = take_dropped(&mut findings, request);
 
     // The errors of a rule that only observes count too, because it is meant to enforce one day.
@@ -156,13 +166,19 @@ fn fit_with(
 }
 
 /// What `latchkey check --against` finds in `new`.
-pub(super) fn check_result(old: &Source, new: &Source) -> Result<Findings, IntoError> {
+pub(super) fn check_result(
+    old: &Source,
+    new: &Source,
+    wanted: Wanted,
+) -> Result<Findings, IntoError> {
     new.yaml.unreadable.take();
     let gateway = Gateway::new(&new.file().name, &new.yaml);
     let mut findings = Findings::default();
     checks::check(&gateway, new.file(), None, Network::default(), &mut findings)?;
     let versions = change::Version::all_in(&gateway, new.file(), None)?;
-    coverage::check(&gateway, &versions, &mut findings);
+    if wanted == Wanted::AllFindings {
+        coverage::check(&gateway, &versions, &mut findings);
+    }
 
     let had_latchkey = !Gateway::new(&old.file().name, &old.yaml).guards().is_empty();
     if had_latchkey && !new.has_same_text(old) {

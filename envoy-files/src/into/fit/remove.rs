@@ -68,7 +68,8 @@ pub fn remove(
 
     if listener.is_some() {
         // The other filters decide which of the shared parts are still needed.
-        let (rest, _) = fit(&old, &new, &IntoRequest::for_same_listeners(None))?;
+        let (rest, _) =
+            fit(&old, &new, &IntoRequest::for_same_listeners(None), super::Wanted::AllFindings)?;
         return Ok(Removed { text: rest.text, resources: rest.resources, reasons });
     }
 

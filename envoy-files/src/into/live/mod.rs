@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 pub use self::folder::{Split, folder_of, split};
 use super::findings::difference;
-use super::fit::{check_result, place_before};
+use super::fit::{Wanted, check_result, place_before};
 use super::request::{IntoError, IntoRequest};
 use super::{filter, listeners, rules};
 use crate::change::drops_protection;
@@ -136,8 +136,8 @@ impl Installed {
             }
         }
 
-        let mut findings = check_result(&old, &old.changed(&changes)?)?;
-        let known = check_result(&old, &old)?;
+        let mut findings = check_result(&old, &old.changed(&changes)?, Wanted::AllFindings)?;
+        let known = check_result(&old, &old, Wanted::AllFindings)?;
         let known = findings.take(|new| known.all().iter().any(|old| is_same_finding(old, new)));
         findings.relocate(|place| place_before(&gateway, &request, place));
 

@@ -145,13 +145,17 @@ fn possible_routes<'a>(scope: &Scope<'a>, rule: &Rule) -> Vec<Route<'a>> {
     let mut any_method = rule.clone();
     any_method.matches.methods = ANY_METHOD.map(str::to_owned).to_vec();
     let paths = &rule.matches.paths;
-    let may_take = |route: &&Route<'_>| {
-        paths.is_empty()
-            || paths
-                .iter()
-                .any(|path| overlap(&route.node, &any_method, Some(path)) != Overlap::None)
+    let enabled = scope.enabled.as_deref().unwrap_or_default();
+    if paths.is_empty() {
+        return enabled.to_vec();
+    }
+
+    let may_take = |route: &Route<'_>| {
+        paths.iter().any(|path| overlap(&route.node, &any_method, Some(path)) != Overlap::None)
     };
-    scope.enabled.iter().flatten().filter(may_take).cloned().collect()
+    let near = Route::one_per_host(enabled)
+        .flat_map(|own| scope.gateway.routes_near(&own.config, &own.host, rule));
+    near.filter(|route| may_take(route) && scope.runs_on(route)).collect()
 }
 
 /// An option of a cluster that our patch would replace, or that depends on the client's connection.

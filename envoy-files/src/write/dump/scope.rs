@@ -21,7 +21,7 @@ pub(super) struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     pub(super) fn runs_on(&self, route: &Route<'_>) -> bool {
-        let is_same = |other: &Route<'_>| other.node.path() == route.node.path();
+        let is_same = |other: &Route<'_>| other.node.id() == route.node.id();
         self.enabled.as_ref().is_none_or(|all| all.iter().any(is_same))
     }
 

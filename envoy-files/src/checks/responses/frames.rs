@@ -9,7 +9,7 @@
 
 use latchkey_core::config::{Config, Execute};
 
-use super::{Case, Findings, Lint};
+use crate::checks::{Case, Findings, Lint};
 use crate::read::Manager;
 
 pub(crate) const FRAMES: &str = "http2_protocol_options.max_outbound_frames";
@@ -29,7 +29,7 @@ const SPARE_FRAMES: u64 = 4;
 /// Envoy's limit for the response to a filter's call.
 const CALL_RESPONSE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
-pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+pub(in crate::checks) fn check(case: &Case<'_>, found: &mut Findings) {
     let manager = case.guard.manager;
     let Some(needed) = missing_frames(manager, case.config) else { return };
 

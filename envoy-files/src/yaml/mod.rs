@@ -1,39 +1,49 @@
-//! Reads YAML and JSON, with line numbers. The parser rejects alias bombs and deep nesting.
+//! Reads YAML and JSON, with line numbers.
 
-use std::collections::BTreeMap;
+mod limits;
+mod positions;
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 use serde_saphyr::{Location, Spanned};
 
+pub(crate) use self::limits::check_limits;
+use self::positions::{Position, Positions};
 use crate::node::Unreadable;
 
 /// The field in which a joined document has all parts but the first.
 pub(crate) const FILES: &str = "files";
+
+/// How many documents [`RECENT`] keeps.
+const RECENT_MAX: usize = 4;
+
+thread_local! {
+    /// The documents that were read last, each with its text. An edit reads its text, and then its
+    /// result to verify it. The next step reads that result again.
+    static RECENT: RefCell<VecDeque<(String, Yaml)>> = const { RefCell::new(VecDeque::new()) };
+}
 
 /// A document.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Yaml {
     /// Its content.
     pub(crate) value: Value,
-    /// Positions by path, as `listeners[0].name`.
-    positions: BTreeMap<String, Position>,
-    /// The name of the file of each item of [`FILES`].
-    file_names: Vec<String>,
+    /// `None` for a dump.
+    positions: Option<Arc<Positions>>,
+    /// One for each item of [`FILES`].
+    files: Vec<JoinedFile>,
     /// The values that checks have asked for but could not read, such as `timeout: ${TIMEOUT}`.
     pub(crate) unreadable: Unreadable,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Position {
-    /// The line of the field's name, or of a list's item.
-    line: u64,
-    /// The first line of the value.
-    starts: u64,
-    /// The number of lines of a scalar. 0 for a list or a map.
-    lines: u64,
-    /// The line and the column at which the value is written. An alias has those of its anchor.
-    written_at: (u64, u64),
+#[derive(Clone, Debug)]
+struct JoinedFile {
+    name: String,
+    positions: Option<Arc<Positions>>,
 }
 
 /// A value with its positions.
@@ -51,18 +61,34 @@ impl Yaml {
     /// # Errors
     /// The reason, with the line.
     pub(crate) fn read(text: &str) -> Result<Self, String> {
-        let tree: Spanned<Tree> = serde_saphyr::from_str(text).map_err(|error| {
+        RECENT.with_borrow_mut(|recent| {
+            let known = recent.iter().position(|(known, _)| known == text);
+            let (text, yaml) = match known.and_then(|index| recent.remove(index)) {
+                Some(entry) => entry,
+                None => (text.to_owned(), Self::parse(text)?),
+            };
+            recent.push_front((text, yaml.clone()));
+            recent.truncate(RECENT_MAX);
+            Ok(yaml)
+        })
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        check_limits(text)?;
+        let tree = serde_saphyr::from_str_with_options(text, limits::parser_options());
+        let tree: Spanned<Tree> = tree.map_err(|error| {
+            if error.budget_breach().is_some() {
+                return limits::too_large();
+            }
             error.render_with_options(serde_saphyr::render_options! {
                 snippets: serde_saphyr::SnippetMode::Off,
             })
         })?;
-        let mut positions = BTreeMap::new();
-        let value = placed(text, tree, None, String::new(), &mut positions);
-        Ok(Self { value, positions, ..Self::default() })
+        let (value, positions) = placed(text, tree, None);
+        Ok(Self { value, positions: Some(Arc::new(positions)), ..Self::default() })
     }
 
-    /// Reads Envoy's `/config_dump`, without line numbers. Large ones exceed the limits of
-    /// [`Self::read`].
+    /// Reads Envoy's `/config_dump`, without line numbers. That is much faster than [`Self::read`].
     pub(crate) fn read_dump(text: &str) -> Option<Self> {
         let value: Value = serde_json::from_str(text.trim_start_matches('\u{feff}')).ok()?;
         value.get("configs")?;
@@ -73,12 +99,8 @@ impl Yaml {
     pub(crate) fn join(mut parts: impl Iterator<Item = (String, Self)>) -> Self {
         let mut joined = parts.next().map(|(_, first)| first).unwrap_or_default();
         let mut values = Vec::new();
-        for (index, (name, part)) in parts.enumerate() {
-            let positions = part.positions.into_iter();
-            joined.positions.extend(
-                positions.map(|(path, position)| (format!("{FILES}[{index}].{path}"), position)),
-            );
-            joined.file_names.push(name);
+        for (name, part) in parts {
+            joined.files.push(JoinedFile { name, positions: part.positions });
             values.push(part.value);
         }
 
@@ -92,51 +114,59 @@ impl Yaml {
 
     /// The same document, if all of it stands on one line of its file.
     pub(crate) fn on_line(mut self, line: u64) -> Self {
-        for position in self.positions.values_mut() {
-            *position = Position { line, starts: line, lines: 0, ..*position };
+        if let Some(positions) = &mut self.positions {
+            Arc::make_mut(positions).move_to_line(line);
         }
         self
     }
 
     /// The file of a field in [`FILES`].
     pub(crate) fn file_of(&self, path: &str) -> Option<&str> {
-        let (index, _) = path.strip_prefix(FILES)?.strip_prefix('[')?.split_once(']')?;
-        self.file_names.get(index.parse::<usize>().ok()?).map(String::as_str)
+        self.joined_file(path).map(|(file, _)| file.name.as_str())
     }
 
     /// Whether two paths lead to one piece of text, so that no edit can make their values differ.
     pub(crate) fn is_written_once(&self, one: &str, other: &str) -> bool {
-        let place = |path| Some((self.file_of(path), self.positions.get(path)?.written_at));
+        let place = |path| Some((self.file_of(path), self.position(path)?.written_at));
         place(one).is_some() && place(one) == place(other)
     }
 
     /// The line of a field. If the field is missing, the line of its parent.
     pub(crate) fn line(&self, path: &str) -> Option<u64> {
-        let mut path = path;
-        loop {
-            if let Some(position) = self.positions.get(path) {
-                return Some(position.line);
-            }
-            path = &path[..path.rfind(['.', '['])?];
-        }
+        self.nearest(path).map(|(position, _)| position.line)
     }
 
     /// The line in the document of a block string's `nth` line, counted from 1.
     pub(crate) fn line_within(&self, path: &str, nth: u64) -> Option<u64> {
-        let position = self.positions.get(path)?;
+        let position = self.position(path)?;
         (nth <= position.lines).then(|| position.starts + nth - 1)
+    }
+
+    fn position(&self, path: &str) -> Option<Position> {
+        let (position, rest) = self.nearest(path)?;
+        rest.is_empty().then_some(position)
+    }
+
+    /// See [`Positions::nearest`]. `None` if not even the first field of the path exists.
+    fn nearest<'p>(&self, path: &'p str) -> Option<(Position, &'p str)> {
+        let (positions, path) = match self.joined_file(path) {
+            Some((file, within)) => (&file.positions, within),
+            None => (&self.positions, path),
+        };
+        let (position, rest) = positions.as_ref()?.nearest(path);
+        (path.is_empty() || rest != path).then_some((position, rest))
+    }
+
+    /// The item of [`FILES`] that a path leads into, and the rest of the path.
+    fn joined_file<'p>(&self, path: &'p str) -> Option<(&JoinedFile, &'p str)> {
+        let (index, rest) = path.strip_prefix(FILES)?.strip_prefix('[')?.split_once(']')?;
+        Some((self.files.get(index.parse::<usize>().ok()?)?, rest))
     }
 }
 
-/// Converts `tree` into a value, and records the position of each path in it. `named_on` is the
-/// line of the field's name, if the value has one.
-fn placed(
-    text: &str,
-    tree: Spanned<Tree>,
-    named_on: Option<u64>,
-    path: String,
-    positions: &mut BTreeMap<String, Position>,
-) -> Value {
+/// Splits `tree` into its value and its positions. `named_on` is the line of the field's name, if
+/// the value has one.
+fn placed(text: &str, tree: Spanned<Tree>, named_on: Option<u64>) -> (Value, Positions) {
     // For an alias, `referenced` is where it is used, and `defined` is where its anchor stands.
     let at = tree.referenced;
     let is_scalar = matches!(tree.value, Tree::Scalar(_));
@@ -144,12 +174,13 @@ fn placed(
         Some(written) if is_scalar => written.lines().count(),
         Some(_) | None => 0,
     };
-    let position = Position {
+    let own = Position {
         line: named_on.unwrap_or_else(|| at.line()),
         starts: at.line(),
         lines: lines as u64,
         written_at: (tree.defined.line(), tree.defined.column()),
     };
+    let mut positions = Positions { own, items: Vec::new(), fields: Vec::new() };
 
     let value = match tree.value {
         Tree::Scalar(Value::Number(number)) if number.is_f64() => {
@@ -157,29 +188,23 @@ fn placed(
         }
         Tree::Scalar(value) => value,
         Tree::List(items) => {
-            let items = items.into_iter().enumerate();
-            let items = items.map(|(index, item)| {
-                placed(text, item, None, format!("{path}[{index}]"), positions)
-            });
-            Value::Array(items.collect())
+            let values;
+            (values, positions.items) =
+                items.into_iter().map(|item| placed(text, item, None)).unzip();
+            Value::Array(values)
         }
         Tree::Map(entries) => {
             let mut map = Map::new();
+            positions.fields.reserve_exact(entries.len());
             for (name, field) in entries {
-                let below = if path.is_empty() {
-                    name.value.clone()
-                } else {
-                    format!("{path}.{}", name.value)
-                };
-                let value = placed(text, field, Some(name.referenced.line()), below, positions);
+                let (value, of_field) = placed(text, field, Some(name.referenced.line()));
+                positions.fields.push((name.value.clone(), of_field));
                 map.insert(name.value, value);
             }
             Value::Object(map)
         }
     };
-
-    positions.insert(path, position);
-    value
+    (value, positions)
 }
 
 /// A decimal as a value: its written text if parsing would change that, or else the number.
@@ -229,8 +254,8 @@ impl<'de> Visitor<'de> for TreeVisitor {
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<Tree, E> {
-        // JSON has no infinity.
-        Ok(Tree::Scalar(Number::from_f64(value).map_or(Value::Null, Value::Number)))
+        // JSON has no infinity. With any other number in its place, `decimal` keeps the text.
+        Ok(Tree::Scalar(if value.is_finite() { value } else { f64::MAX }.into()))
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Tree, E> {
@@ -299,22 +324,12 @@ mod tests {
     }
 
     #[test]
-    fn follows_aliases_and_rejects_bombs() {
+    fn follows_aliases() {
         let yaml = Yaml::read("a: &it { b: 1 }\nc: *it\nd: { <<: *it, e: 2 }\n").unwrap();
         assert_eq!(
             yaml.value,
             json!({ "a": { "b": 1 }, "c": { "b": 1 }, "d": { "b": 1, "e": 2 } })
         );
-        let mut bomb = "l0: &l0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
-        for level in 1..12 {
-            let items = vec![format!("*l{}", level - 1); 10].join(", ");
-            bomb += &format!("l{level}: &l{level} [{items}]\n");
-        }
-        assert!(Yaml::read(&bomb).is_err());
-        let deep = "[".repeat(100_000);
-        assert!(Yaml::read(&deep).is_err(), "too deep");
-        let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
-        assert!(Yaml::read(&deep).is_err(), "too deep");
     }
 
     #[test]
