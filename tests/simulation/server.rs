@@ -138,8 +138,7 @@ impl Server {
         mut operations: Vec<Operation>,
     ) {
         let asks_for_deliveries = !std::mem::take(&mut self.is_older);
-        let is_refused =
-            |operation: &Operation| !asks_for_deliveries && omits_deliveries(operation);
+        let is_refused = |operation: &Operation| !asks_for_deliveries && is_brief(operation);
         let refused: Vec<_> =
             (0..operations.len()).filter(|at| is_refused(&operations[*at])).collect();
         operations.retain(|operation| !is_refused(operation));
@@ -247,8 +246,8 @@ fn key_of_success(operation: &Operation) -> Option<String> {
     (outcome.status == 201).then(|| ticket.subject.request_id.clone())
 }
 
-fn omits_deliveries(operation: &Operation) -> bool {
-    matches!(&operation.event, Event::Filter { event: FilterEvent::Claim(claim), .. } if claim.omits_deliveries)
+fn is_brief(operation: &Operation) -> bool {
+    matches!(&operation.event, Event::Filter { event: FilterEvent::Claim(claim), .. } if claim.is_brief)
 }
 
 fn failed() -> wire::Result {

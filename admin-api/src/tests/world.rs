@@ -368,7 +368,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
         has_default_loss: false,
         only_looks: false,
         deliveries: Vec::new(),
-        omits_deliveries: false,
+        is_brief: false,
         previous: Vec::new(),
     }
 }

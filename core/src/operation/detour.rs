@@ -17,9 +17,8 @@ pub enum Detour {
     /// Claim again with the first format of fingerprints, which the record may
     /// have.
     FirstFraming,
-    /// Claim again with [`super::Claim::deliveries`], the digests that this record needs to
-    /// recognise a followed redirect.
-    Deliveries,
+    /// Claim in full, with all that a [brief](super::Claim::is_brief) claim lacks.
+    InFull,
     /// The key belongs to the order with this digest. `None` means that the key has a record of its
     /// own, from before the rule had `once_per`.
     Order(Option<OrderDigest>),

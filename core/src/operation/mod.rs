@@ -125,7 +125,7 @@ pub struct Claim {
     pub deliveries: Vec<[u8; 32]>,
     /// Whether the claim lacks `deliveries`, and [perhaps](Self::may_omit_fingerprints) all
     /// fingerprints but the one for a new record. The server asks for the rest if it needs that.
-    pub omits_deliveries: bool,
+    pub is_brief: bool,
 }
 
 /// A claim that is older than this has been held up, as by an outage. A younger one cannot be told

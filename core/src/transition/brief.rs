@@ -13,7 +13,7 @@ pub(super) fn is_too_brief(record: Option<&Record>, event: &Event) -> bool {
     else {
         return false;
     };
-    if !claim.omits_deliveries {
+    if !claim.is_brief {
         return false;
     }
 

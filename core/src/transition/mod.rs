@@ -120,7 +120,7 @@ pub struct Step {
 #[must_use]
 pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     if brief::is_too_brief(record.as_ref(), event) {
-        return Step::unchanged(record, Reply::ClaimAgain(Detour::Deliveries));
+        return Step::unchanged(record, Reply::ClaimAgain(Detour::InFull));
     }
 
     let expiry_counts = record.as_ref().and_then(|record| expired(record, env));

@@ -25,8 +25,8 @@ pub fn apply_to_placeholder(placeholder: &Placeholder, event: &Event, env: &Env)
             Step::unchanged(None, Reply::ClaimAgain(Detour::Order(Some(digest))))
         }
         // A record from observe mode needs the digests that recognise a followed redirect.
-        PlaceholderKind::Observed { .. } if claim.omits_deliveries => {
-            Step::unchanged(None, Reply::ClaimAgain(Detour::Deliveries))
+        PlaceholderKind::Observed { .. } if claim.is_brief => {
+            Step::unchanged(None, Reply::ClaimAgain(Detour::InFull))
         }
         PlaceholderKind::Observed { .. } => {
             let step = apply(placeholder.record_for(claim, env.now), event, env);

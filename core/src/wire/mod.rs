@@ -92,7 +92,7 @@ pub struct RawReply {
     /// of data.
     #[prost(message, optional, tag = "3")]
     pub sighting: Option<state_v1::Sighting>,
-    /// Whether claims may [omit](crate::operation::Claim::omits_deliveries) the digests that
+    /// Whether claims may [omit](crate::operation::Claim::is_brief) the digests that
     /// recognise a request as following a redirect, because the server asks for them when it needs
     /// them.
     #[prost(bool, tag = "4")]

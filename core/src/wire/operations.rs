@@ -86,7 +86,7 @@ pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
 
 pub(super) fn encode_claim(claim: Claim) -> wire::Claim {
     // A single empty digest says that the claim omits its deliveries.
-    let deliveries = if claim.omits_deliveries {
+    let deliveries = if claim.is_brief {
         vec![Vec::new()]
     } else {
         claim.deliveries.into_iter().map(Vec::from).collect()
@@ -120,11 +120,11 @@ pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
     let candidates = claim.candidates.into_iter().map(Some).map(decode_candidate);
     let previous = claim.previous.into_iter().map(Some).map(decode_subject);
 
-    let omits_deliveries = matches!(&claim.deliveries[..], [only] if only.is_empty());
+    let is_brief = matches!(&claim.deliveries[..], [only] if only.is_empty());
     // Each secret gives up to three digests: of the request, of the request with its scheme and
     // port, and of a webhook's body. There are at most `CANDIDATES_MAX` secrets, so `take` drops
     // nothing from a valid claim, and only bounds the size of any other.
-    let deliveries_max = if omits_deliveries { 0 } else { 3 * CANDIDATES_MAX };
+    let deliveries_max = if is_brief { 0 } else { 3 * CANDIDATES_MAX };
     let deliveries =
         claim.deliveries.iter().take(deliveries_max).map(|digest| fixed(digest, "deliveries"));
 
@@ -142,7 +142,7 @@ pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
         has_default_loss: claim.heeds_loss_by_default,
         only_looks: claim.only_looks,
         deliveries: deliveries.collect::<Decoded<_>>()?,
-        omits_deliveries,
+        is_brief,
     })
 }
 

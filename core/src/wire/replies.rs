@@ -65,7 +65,7 @@ fn encode_detour(detour: Detour) -> wire::result::Kind {
             wire::result::Kind::OtherOrderName(wire::OtherOrderName { index, rule, request })
         }
         Detour::Name(index) => wire::result::Kind::OtherName(index as u32),
-        Detour::Deliveries => wire::result::Kind::WithDeliveries(true),
+        Detour::InFull => wire::result::Kind::WithDeliveries(true),
         Detour::FirstFraming => wire::result::Kind::FirstFraming(true),
         Detour::Host(host) => wire::result::Kind::OtherHost(host),
     }
@@ -88,7 +88,7 @@ fn stored_differently(verdict: Verdict, order: Option<OrderDigest>) -> wire::res
 pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
     let reply = match result.kind.ok_or(WireError::Missing("result"))? {
         wire::result::Kind::Claimed(claimed) => Reply::Claimed(decode_claimed(claimed)?),
-        wire::result::Kind::WithDeliveries(_) => Reply::ClaimAgain(Detour::Deliveries),
+        wire::result::Kind::WithDeliveries(_) => Reply::ClaimAgain(Detour::InFull),
         wire::result::Kind::FirstFraming(_) => Reply::ClaimAgain(Detour::FirstFraming),
         wire::result::Kind::OtherName(index) => Reply::ClaimAgain(Detour::Name(index as usize)),
         wire::result::Kind::OtherHost(host) => Reply::ClaimAgain(Detour::Host(text(host, "host")?)),

@@ -268,7 +268,7 @@ fn claim(key: &str) -> Claim {
         has_default_loss: false,
         only_looks: false,
         deliveries: Vec::new(),
-        omits_deliveries: false,
+        is_brief: false,
         previous: Vec::new(),
     }
 }

@@ -60,7 +60,7 @@ fn claim(execution: u8) -> Vec<u8> {
         has_default_loss: false,
         only_looks: false,
         deliveries: Vec::new(),
-        omits_deliveries: false,
+        is_brief: false,
         previous: Vec::new(),
     };
     batch(FilterEvent::Claim(claim))

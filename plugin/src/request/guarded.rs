@@ -126,17 +126,17 @@ impl Guarded {
 ///
 /// A request that follows a redirect has the same key but another URL, and would otherwise look
 /// like a reused key. The claim calls these digests `deliveries`. A new claim omits them to save
-/// hashing, and says so in `omits_deliveries`. Each of the `secrets` gives its own digests.
+/// hashing, and says so in `is_brief`. Each of the `secrets` gives its own digests.
 pub(crate) fn add_deliveries(
     claim: &mut Claim,
     delivery: &Delivery,
     recipient: Option<&Recipient>,
     secrets: &[Secret],
 ) {
-    if !claim.omits_deliveries {
+    if !claim.is_brief {
         return;
     }
-    claim.omits_deliveries = false;
+    claim.is_brief = false;
 
     claim.deliveries = delivery.signed(secrets);
     if let Some(recipient) = recipient {

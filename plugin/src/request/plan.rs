@@ -110,10 +110,9 @@ impl Plan {
 
         let mut claim = Claim {
             execution,
-            // To save hashing, omit the digests that recognise a followed redirect. The server asks
-            // for them if it needs them.
+            // To save hashing, omit what few records need. The server asks for the rest.
             deliveries: Vec::new(),
-            omits_deliveries: true,
+            is_brief: true,
             candidates: Vec::new(),
             previous: subjects.collect(),
             // The rule's settings that the record keeps, such as its lease and retention.
@@ -131,13 +130,13 @@ impl Plan {
         };
 
         // In observe mode, the server cannot ask for more fingerprints.
-        let is_brief = rule.mode == RuleMode::Enforce && claim.may_omit_fingerprints();
+        let omits_fingerprints = rule.mode == RuleMode::Enforce && claim.may_omit_fingerprints();
         let (mut digests, recipient, delivery) = with_parts(&self.headers, &body, |parts| {
             let recipient = Recipient::of(rule, &claim.terms, parts, secrets);
             // `one_at_a_time` locks a customer's login session in place of a key.
             let digests = match rule.one_at_a_time() {
                 Some(session_part) => Digests::of_session(parts, session_part, rule),
-                None if is_brief => Digests::brief(parts, versions, rule),
+                None if omits_fingerprints => Digests::brief(parts, versions, rule),
                 None => Digests::full(parts, &versions, rule),
             };
             (digests, recipient, Delivery::of(parts, self.scheme()))

@@ -248,7 +248,7 @@ fn location_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<
         | Detour::OrderName { .. }
         | Detour::Order(_)
         | Detour::Host(_)
-        | Detour::Deliveries
+        | Detour::InFull
         | Detour::FirstFraming => None,
     }
 }

@@ -97,7 +97,7 @@ fn claim(rule: &str, client: &str) -> Operation {
         has_default_loss: false,
         only_looks: false,
         deliveries: Vec::new(),
-        omits_deliveries: false,
+        is_brief: false,
         previous: Vec::new(),
     }))
 }

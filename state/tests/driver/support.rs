@@ -251,7 +251,7 @@ pub(crate) fn claim_under(n: u8, on_ambiguous: OnAmbiguous) -> Claim {
         has_default_loss: false,
         only_looks: false,
         deliveries: Vec::new(),
-        omits_deliveries: false,
+        is_brief: false,
         previous: Vec::new(),
     }
 }

@@ -114,7 +114,7 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
         has_default_loss: false,
         only_looks: false,
         deliveries: Vec::new(),
-        omits_deliveries: false,
+        is_brief: false,
         previous: Vec::new(),
     }
 }

@@ -50,12 +50,9 @@ fn redirect(store: &mut Store, ticket: &Ticket, to: u8) -> Verdict {
 
 #[test]
 fn a_claim_may_omit_the_digests_for_matching_redirects_until_its_key_gets_a_redirect() {
-    let omitting = |number, request| Claim {
-        deliveries: Vec::new(),
-        omits_deliveries: true,
-        ..of(number, request)
-    };
-    let asked = Reply::ClaimAgain(Detour::Deliveries);
+    let omitting =
+        |number, request| Claim { deliveries: Vec::new(), is_brief: true, ..of(number, request) };
+    let asked = Reply::ClaimAgain(Detour::InFull);
     let mut store = Store::new();
     // A 400 frees the key, and its retry needs no redirect digests.
     reject(&mut store, omitting(1, 1), 400);
@@ -68,8 +65,8 @@ fn a_claim_may_omit_the_digests_for_matching_redirects_until_its_key_gets_a_redi
 
 #[test]
 fn a_brief_claim_is_decided_only_by_the_very_fingerprint_that_is_stored() {
-    let brief = |claim| Claim { deliveries: Vec::new(), omits_deliveries: true, ..claim };
-    let asked = Reply::ClaimAgain(Detour::Deliveries);
+    let brief = |claim| Claim { deliveries: Vec::new(), is_brief: true, ..claim };
+    let asked = Reply::ClaimAgain(Detour::InFull);
     let mut store = Store::new();
     reject(&mut store, brief(of(1, 1)), 400);
 

@@ -71,7 +71,7 @@ impl ObservedRun {
             has_default_loss: false,
             only_looks: false,
             deliveries: Vec::new(),
-            omits_deliveries: false,
+            is_brief: false,
         };
 
         // No status means that the outcome is unknown.

@@ -105,7 +105,7 @@ impl Config {
             has_default_loss: false,
             only_looks: false,
             deliveries: self.has_requests().then_some([plan.request; 32]).into_iter().collect(),
-            omits_deliveries: false,
+            is_brief: false,
             previous: Vec::new(),
         }
     }

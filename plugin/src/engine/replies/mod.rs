@@ -119,7 +119,7 @@ impl Engine {
                 execution.needs_retry_token = true;
             }
             // The record has another fingerprint or a redirect, so a brief claim is not enough.
-            Reply::ClaimAgain(Detour::Deliveries) => execution.complete_claim(rule, &self.secrets),
+            Reply::ClaimAgain(Detour::InFull) => execution.complete_claim(rule, &self.secrets),
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
             // Too many of the rule's webhook events wait for an operator's decision. This request
             // ends like a waiter, whether or not it has waited.

@@ -13,10 +13,10 @@ fn a_claim_omits_the_digests_for_recognising_redirects_until_the_server_asks() {
     let mut it = Fixture::greeted();
     it.submit("a");
     let first = it.call();
-    assert!(first.claim().omits_deliveries);
-    it.reply(&first, vec![encode_reply(Reply::ClaimAgain(Detour::Deliveries))]);
+    assert!(first.claim().is_brief);
+    it.reply(&first, vec![encode_reply(Reply::ClaimAgain(Detour::InFull))]);
     let second = it.call();
-    assert_eq!((second.claim().omits_deliveries, second.claim().deliveries.len()), (false, 2));
+    assert_eq!((second.claim().is_brief, second.claim().deliveries.len()), (false, 2));
     assert_eq!(second.claim().execution, first.claim().execution);
     assert_eq!((first.claim().candidates.len(), second.claim().candidates.len()), (1, 3));
 }

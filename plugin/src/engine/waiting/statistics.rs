@@ -27,7 +27,7 @@ impl Execution {
     pub(super) fn report_waited(&self, metric: Metric, status: u16, out: &mut Vec<Command>) {
         // The claim only tells the server which request this was. It is never applied to a record,
         // so it needs no previous names and no deadline.
-        let claim = Claim { previous: Vec::new(), omits_deliveries: false, ..self.claim.clone() };
+        let claim = Claim { previous: Vec::new(), is_brief: false, ..self.claim.clone() };
         let event = Event::Filter { void_after: StoreTime(0), event: FilterEvent::Claim(claim) };
         if let Some(operation) = encode_operation(Operation { identity: self.identity, event }) {
             let waited = Waited {

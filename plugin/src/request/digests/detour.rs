@@ -53,7 +53,7 @@ impl Digests {
                 self.switch_to_previous_name(index, claim)?;
             }
             // The caller completes the claim.
-            Detour::Deliveries => {}
+            Detour::InFull => {}
             Detour::FirstFraming => self.rehash_in_first_format(&claim.subject.host, send)?,
             // If `host` is really another host, the fingerprints stay, and the server then answers
             // that the key was reused.

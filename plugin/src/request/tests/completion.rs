@@ -300,7 +300,7 @@ fn fingerprints_stored_by_the_first_version_still_match_for_large_and_json_bodie
                 ([1; 16], 0, version);
             record.candidate.fingerprint.digest = Identity::from_hex(digest).unwrap().0;
             retry.digests.complete(&mut retry.claim, &retry.send, &config.rules[0], &secrets);
-            retry.claim.omits_deliveries = false;
+            retry.claim.is_brief = false;
             let Reply::ClaimAgain(detour) = ask(Some(record.clone()), &retry).reply else {
                 panic!("{mode}")
             };

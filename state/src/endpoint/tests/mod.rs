@@ -197,7 +197,7 @@ fn claim(key: u8, execution: u8) -> Operation {
             has_default_loss: false,
             only_looks: false,
             deliveries: Vec::new(),
-            omits_deliveries: false,
+            is_brief: false,
             previous: Vec::new(),
         }),
     )

@@ -56,7 +56,7 @@ fn run(address: u8) -> ObservedRun {
         has_default_loss: false,
         only_looks: false,
         deliveries: vec![[address; 32]],
-        omits_deliveries: false,
+        is_brief: false,
     };
     ObservedRun {
         claim,

@@ -71,7 +71,7 @@ pub(super) fn new_claim() -> Claim {
         has_default_loss: false,
         only_looks: false,
         deliveries: vec![random_bytes()],
-        omits_deliveries: false,
+        is_brief: false,
         previous: Vec::new(),
     }
 }

@@ -274,7 +274,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         has_default_loss: false,
         only_looks: false,
         deliveries: vec![[1; 32]],
-        omits_deliveries: false,
+        is_brief: false,
         previous: Vec::new(),
     }
 }

@@ -28,7 +28,14 @@ ADDED = [
     {"header": {"key": "cache-control", "value": "private"}},
     {"header": {"key": "x-version", "value": "7"}, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD"},
 ]
-SCRIPT = "function envoy_on_request(request) request:headers():replace('x-user-id', 'alice') LATER end"
+SCRIPT = """function envoy_on_request(request)
+  request:headers():replace('x-user-id', 'alice')
+  request:streamInfo():dynamicMetadata():set('login', 'user', { name = 'Zoë, {x}', level = 2.5, paid = true, roles = { 'a', 'b' } })
+  LATER
+end"""
+# What the route `known` tells the service. Only the client's listener has these values.
+KNOWN = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% " + " ".join(f"%DYNAMIC_METADATA(login:user:{name})%" for name in ("name", "level", "paid", "roles"))
+FORGED = {"x-user-id": "forged", "x-latchkey-context": "{,smetadata,{,},}", "x-latchkey-context-address": "127.0.0.9"}
 # The user adds this after `--into`. Only the new path has a route.
 LATER = "if request:headers():get(':path') == '/v1/old' then request:headers():replace(':path', '/v1/plain') end"
 
@@ -42,7 +49,10 @@ def route_table():
     routes = [route_for(path, header, value, route={"cluster": "other"}) for path, (header, value, _) in CHOICES.items()]
     routes += [route_for(path, "idempotency-key", path, **action) for path, action in REFUSALS.items()]
     routes += [route_for(path, route={"cluster": "api"}) for path in [*CHOICES, *REFUSALS, "plain"]]
-    routes.append({"match": {"prefix": "/v2/"}, "route": {"cluster": "api"}})
+    known = route_for("known", route={"cluster": "api"}, request_headers_to_add=[{"header": {"key": "x-known", "value": KNOWN}}])
+    has_paid = {"filter": "login", "path": [{"key": "user"}, {"key": "paid"}], "value": {"bool_match": True}}
+    known["match"]["dynamic_metadata"] = [has_paid]
+    routes += [known, {"match": {"prefix": "/v2/"}, "route": {"cluster": "api"}}]
     host = {"name": "api", "domains": ["*"], "routes": routes, "response_headers_to_add": ADDED}
     return {"name": "api", "internal_only_headers": ["x-user-id"], "virtual_hosts": [host]}
 
@@ -91,8 +101,8 @@ def play(options, form, is_internal, has_latchkey):
     received, facts = defaultdict(list), {}
     with Rig(options) as rig:
         start(rig, form, is_internal, has_latchkey, received)
-        for path in [*CHOICES, *REFUSALS, "plain", "old", "missing"]:
-            headers = {"x-call": path, "idempotency-key": path, "x-user-id": "forged"}
+        for path in [*CHOICES, *REFUSALS, "plain", "known", "old", "missing"]:
+            headers = {"x-call": path, "idempotency-key": path, **FORGED}
             headers |= CHOICES[path][2] if path in CHOICES else {}
             responses = [send(rig.port, "POST", f"/v1/{path}", headers, "{}")]
             if has_latchkey and received[path]:
@@ -103,7 +113,9 @@ def play(options, form, is_internal, has_latchkey):
 
             names = ["location", *(added["header"]["key"] for added in ADDED)]
             of_client = {(it.start, *(it.header(name).replace(str(rig.port), "PORT") for name in names)) for it in responses}
-            of_hosts = [(host, it.header("x-user-id"), it.header("x-envoy-internal"), it.header("latchkey-context")) for host, it in received[path]]
+            if has_latchkey and any(it.header(name) for _, it in received[path] for name in FORGED if "context" in name):
+                raise Failure(f"the service has got the context of {path}")
+            of_hosts = [(host, *map(it.header, ["x-user-id", "x-envoy-internal", "x-known"])) for host, it in received[path]]
             facts[path] = (of_client, of_hosts)
 
         # Latchkey guards these under `/v1/`, but they would take the route of `/v2/`.
