@@ -176,7 +176,11 @@ mod tests {
     fn depth_is_limited_in_brackets_in_blocks_and_through_aliases() {
         let around =
             |depth: usize, it: &str| format!("{}{it}{}", "[".repeat(depth), "]".repeat(depth));
-        assert!(Yaml::read(&around(128, "x")).is_ok());
+        // Commands run on the main thread, whose stack is larger than a test's.
+        let deepest = around(128, "x");
+        let thread = std::thread::Builder::new().stack_size(8 << 20);
+        assert!(thread.spawn(move || Yaml::read(&deepest).is_ok()).unwrap().join().unwrap());
+
         for deep in [
             around(129, "x"),
             around(100_000, "x"),

@@ -31,7 +31,7 @@ fn text_output_starts_with_errors() {
     let found = check(None, Some(&document("envoy.yaml", &text))).unwrap();
     insta::assert_snapshot!(human(&found), @r#"
     error[failure-policy-open]: the filter fails open
-      at: envoy.yaml:143: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.failure_policy (listener ingress)
+      at: envoy.yaml:146: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.failure_policy (listener ingress)
       why: If the filter fails, every request passes unguarded.
       instead: failure_policy: FAIL_RELOAD
       docs: docs/check.md#failure-policy-open
