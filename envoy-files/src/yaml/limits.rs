@@ -46,7 +46,7 @@ pub(crate) fn check_limits(text: &str) -> Result<(), String> {
     for parsed in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
         let (event, span) = match parsed {
             Ok(parsed) => parsed,
-            Err(error) if matches!(error.kind(), ErrorKind::RecursionLimitExceeded { .. }) => {
+            Err(error) if matches!(error.kind(), ErrorKind::RecursionLimitExceeded) => {
                 return Err(too_deep(error.marker().line()));
             }
             Err(_) => return Ok(()),

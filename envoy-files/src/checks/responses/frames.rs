@@ -18,7 +18,7 @@ pub(crate) const FRAMES: &str = "http2_protocol_options.max_outbound_frames";
 pub(crate) const FRAMES_DEFAULT: u64 = 10_000;
 
 /// Fills a connection's window of 1 GiB, as Go's client has it, with some frames to spare for each
-/// of Envoy's 1,024 streams. Floods of PING, SETTINGS and RST_STREAM keep their own limit.
+/// of Envoy's 1,024 streams. Floods of control frames, such as pings, keep their own limit.
 pub(crate) const FRAMES_FOR_WINDOW: u64 = 70_000;
 
 const FRAME_BYTES: u64 = 16 * 1024;
