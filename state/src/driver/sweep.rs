@@ -60,8 +60,8 @@ impl Driver {
     }
 
     /// Reads up to `limit` records after `after` from the store's list of unfinished keys, and
-    /// drops the expired ones. If they fill a step, by their number or their size, it also moves the
-    /// records that wait for a retry out of that list.
+    /// drops the expired ones. If they fill a step, by their number or their size, it also moves
+    /// the records that wait for a retry out of that list.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -51,7 +51,7 @@ impl Ballast {
         let is_released = std::fs::remove_file(&self.path).is_ok();
         if is_released {
             let file = self.path.display();
-            tracing::warn!(%file, "deleted this file to make room for SQLite. Check the free space");
+            tracing::warn!(%file, "deleted this file to make room for SQLite. Check the disk");
         }
         is_released
     }

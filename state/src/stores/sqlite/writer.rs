@@ -250,7 +250,7 @@ impl WriterThread {
     }
 
     /// Deletes one expired entry that is larger than the free space. Overwriting its value would
-    /// need as much space in the WAL, so the value stays in the file until new keys reuse its pages.
+    /// need as much space in the WAL, so the value stays in the file until its pages are reused.
     fn drop_without_overwriting(&mut self) -> rusqlite::Result<Dropped> {
         overwrite_deleted(&self.transactions.connection, false)?;
         let dropped = self.transactions.drop_expired(1);
@@ -258,8 +258,8 @@ impl WriterThread {
         dropped
     }
 
-    /// Runs a transaction. If the disk is full, empties the WAL and tries again, and then also gives
-    /// up the ballast.
+    /// Runs a transaction. If the disk is full, empties the WAL and tries again, and then also
+    /// gives up the ballast.
     fn with_room<T>(
         &mut self,
         transact: impl Fn(&mut Transactions) -> rusqlite::Result<T>,
@@ -337,8 +337,8 @@ fn send_replies(jobs: Vec<SwapJob>, outcomes: Result<Vec<Outcome>, StoreError>) 
     }
 }
 
-/// Whether more space may mend `error`. SQLite reports a quota or a limit on the size of files as an
-/// I/O error.
+/// Whether more space may mend `error`. SQLite reports a quota or a limit on the size of files as
+/// an I/O error.
 fn may_be_full(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DiskFull | ErrorCode::SystemIoFailure))
 }
