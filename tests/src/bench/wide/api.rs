@@ -11,6 +11,7 @@ use super::row::{Job, Row, Work};
 use super::site::{ALL_KEYS, KEYS_OF_A_KIND, Meter, STUCK_KEYS, Site};
 use crate::client::Request;
 use crate::stage::StoreKind;
+use crate::wait::until;
 
 pub(super) fn rows() -> Vec<Row> {
     let mut rows = Vec::new();
@@ -43,7 +44,7 @@ pub(super) fn rows() -> Vec<Row> {
         job,
     ));
     rows.push(Row::new("api/key", ALL_KEYS, one_key(store), smallest.clone()));
-    rows.push(Row::new("api/gateways", ALL_KEYS, get(store, "/gateways", "pay"), smallest));
+    rows.push(Row::new("api/gateways", ALL_KEYS, gateways(store), smallest));
 
     let page = Job("a list of the stuck keys", list(store));
     rows.push(Row::new("api/audit", "500/5,000 entries", get(store, "/audit", "resolve"), page));
@@ -110,6 +111,18 @@ fn one_key(store: StoreKind) -> Work {
         let key = site.stuck_key().await?;
         let identity = key["identity"].as_str().context("no stuck key")?;
         call(site, Request::new(Method::GET, &format!("/api/v1/keys/{identity}")), identity).await
+    })
+}
+
+fn gateways(store: StoreKind) -> Work {
+    Work::new(async move |sites, scale| {
+        let site = sites.filled(store, scale).await?;
+        // Another row may have restarted the server.
+        until("the gateway has greeted the server", async || {
+            Ok(site.get("/gateways").await?.json().to_string().contains("pay").then_some(()))
+        })
+        .await?;
+        call(site, Request::new(Method::GET, "/api/v1/gateways"), "pay").await
     })
 }
 

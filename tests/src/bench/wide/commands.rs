@@ -107,6 +107,7 @@ fn changes(store: StoreKind) -> Vec<Row> {
 
 fn whole_store(store: StoreKind) -> Vec<Row> {
     const BACKUP: &str = "latchkey store backup --store \"$STORE\"";
+    const CHECK: &str = "latchkey store check --store \"$STORE\"";
     const VACUUM: &str = "sqlite3 backup.sqlite \"VACUUM INTO 'new.sqlite'\"";
 
     // The store's own tools: `dump` reads it, and `load` fills the store that `empty` has made.
@@ -153,7 +154,7 @@ fn whole_store(store: StoreKind) -> Vec<Row> {
     let row = |name, script, job| Row::new(name, ALL_KEYS, on_backup(script, "keys"), job);
     vec![
         row("backup", format!("{BACKUP} new.sqlite"), dump.clone()),
-        row("check-store", "latchkey store check --store \"$STORE\"".to_owned(), dump),
+        Row::new("check-store", ALL_KEYS, on_backup(CHECK.to_owned(), "Keys"), dump),
         row("copy", format!("latchkey store copy sqlite:backup.sqlite \"{target}\""), load.clone()),
         row("restore", format!("latchkey store restore backup.sqlite --store \"{target}\""), load),
     ]
