@@ -7,6 +7,7 @@ use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::operations;
 use latchkey_api::keys::operations::REASON_MAX;
 use latchkey_api::problem::Code;
+use latchkey_core::key::identity::Identity;
 use latchkey_state::Driver;
 
 use crate::Admin;
@@ -38,6 +39,10 @@ pub const COMMAND_ADDRESS: &str = "local";
 
 /// How many entries are read from the store at once.
 const CHUNK: usize = 500;
+
+/// A search for a key's entries ends only after a multiple of this many entries. So it also finds
+/// recent ones from before the key, such as the deletion of an earlier key with the same identity.
+const SCAN_STEP: usize = 4 * CHUNK;
 
 /// A new entry that says that `actor` intends `action` now. The caller fills in the details, and
 /// the log gives it its number.
@@ -93,14 +98,49 @@ pub(super) async fn read(
         let Some((last, _)) = part.last() else { break };
         before = Some(*last);
 
-        for (number, text) in part {
-            match serde_json::from_str::<AuditEntry>(&text) {
-                Ok(entry) => read.push(AuditEntry { number, ..entry }),
-                Err(error) => {
-                    tracing::error!(number, %error, "an audit entry cannot be understood")
-                }
-            }
-        }
+        read.extend(part.iter().filter_map(|(number, text)| parse(*number, text)));
     }
     Ok(read)
+}
+
+/// The entries about the key with this `identity`, the latest first. It has all since `since_us`,
+/// and may have older ones.
+///
+/// The log has no index, so this looks at each entry of that time. It parses only those that
+/// mention the key.
+pub(super) async fn about_key(
+    admin: &Admin,
+    identity: &Identity,
+    since_us: u64,
+) -> ApiResult<Vec<AuditEntry>> {
+    let subject = identity.to_hex();
+    let mut entries = Vec::new();
+    let mut before = None;
+    let mut scanned = 0_usize;
+
+    loop {
+        let part = admin.driver.side_data().audit_entries().latest(before, CHUNK).await?;
+        for (number, text) in part.iter().filter(|(_, text)| text.contains(&subject)) {
+            let entry = parse(*number, text);
+            entries.extend(entry.filter(|entry| entry.subject.as_ref() == Some(&subject)));
+        }
+
+        scanned += part.len();
+        before = part.last().map(|(number, _)| *number);
+        // An entry's number is its time.
+        let is_old = before.is_some_and(|oldest_us| oldest_us < since_us);
+        if part.len() < CHUNK || (is_old && scanned.is_multiple_of(SCAN_STEP)) {
+            return Ok(entries);
+        }
+    }
+}
+
+fn parse(number: u64, text: &str) -> Option<AuditEntry> {
+    match serde_json::from_str::<AuditEntry>(text) {
+        Ok(entry) => Some(AuditEntry { number, ..entry }),
+        Err(error) => {
+            tracing::error!(number, %error, "an audit entry cannot be understood");
+            None
+        }
+    }
 }

@@ -24,9 +24,6 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::questions::history;
 use crate::{Actor, Admin, audit};
 
-/// How many entries of the audit log are read at once for a key's timeline.
-const ENTRIES_PER_READ: usize = 2_000;
-
 /// A margin for the delay between an event and its entry in the audit log, in µs.
 const WRITTEN_LATE_US: u64 = MINUTE_US;
 
@@ -102,28 +99,8 @@ async fn operator_actions(
     identity: &Identity,
     created_at_us: u64,
 ) -> ApiResult<Vec<Happening>> {
-    let subject = identity.to_hex();
     let since_us = created_at_us.saturating_sub(WRITTEN_LATE_US);
-    let mut actions = Vec::new();
-    let mut before = None;
-
-    loop {
-        let entries = audit::read(admin, before, ENTRIES_PER_READ).await?;
-        let is_full_page = entries.len() == ENTRIES_PER_READ;
-        // The log is read backwards. Go on until it ends, or is older than the key.
-        before = match entries.last() {
-            Some(oldest) if is_full_page && oldest.at_us >= since_us => Some(oldest.number),
-            Some(_) | None => None,
-        };
-
-        for entry in entries {
-            if entry.subject.as_ref() == Some(&subject) && entry.phase == Phase::Outcome {
-                actions.push(happening(entry));
-            }
-        }
-
-        if before.is_none() {
-            return Ok(actions);
-        }
-    }
+    let mut entries = audit::about_key(admin, identity, since_us).await?;
+    entries.retain(|entry| entry.phase == Phase::Outcome);
+    Ok(entries.into_iter().map(happening).collect())
 }
