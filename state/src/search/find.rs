@@ -16,6 +16,10 @@ use crate::StoreError;
 /// What a search reads at most: the search terms of about 400 million keys.
 const READ_BYTES_MAX: usize = 256 << 20;
 
+/// Many terms lie in nearly all partitions. So a bulk search may read [`READ_BYTES_MAX`] for each
+/// group of this many terms.
+const TERMS_PER_READ: usize = 500;
+
 /// The value of `since` with which a search finds every key that has not expired.
 pub(super) const ANY_EXPIRY: StoreTime = StoreTime(0);
 
@@ -114,7 +118,8 @@ impl SearchIndex {
 
         let mut matches_by_tag = BTreeMap::<Tag, Matches>::new();
         let add = |item: &Item| matches_by_tag.entry(item.tag()).or_default().add(item, most);
-        let coverage = self.visit(&tags, ANY_EXPIRY, add).await?;
+        let bytes_max = READ_BYTES_MAX.saturating_mul(names.len().div_ceil(TERMS_PER_READ));
+        let coverage = self.visit_within(bytes_max, &tags, ANY_EXPIRY, add).await?;
 
         let mut results = Vec::with_capacity(names.len());
         for name in names {

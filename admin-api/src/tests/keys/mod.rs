@@ -13,6 +13,7 @@ pub(crate) mod reading;
 mod reopening;
 mod replays;
 pub(crate) mod retention;
+mod store_cost;
 pub(crate) mod stored_errors;
 mod stuck_groups;
 mod tries;

@@ -9,6 +9,7 @@ use latchkey_core::record::{OnAmbiguous, Outcome, REST_US, Sealed};
 use latchkey_core::seal::Lock;
 use serde_json::{Value, json};
 
+use super::store_cost::Cost;
 use crate::Rights;
 use crate::tests::auth::namespaces::only;
 use crate::tests::world::{SECOND_US, World, claim, identity, outcome, secret};
@@ -95,6 +96,33 @@ async fn after_a_bad_deploy_one_action_lets_200_retries_run_once_each() {
     let entries = world.audit().await;
     assert_eq!(entries.iter().filter(|entry| entry.action == Action::Forget).count(), 400);
     assert_eq!(entries[0].reason, "bad deploy (stored status 404 of rule payments)");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_keys_of_a_preview_share_one_search_for_other_keys() {
+    let world = World::start().await;
+    let mut unpaid = Vec::new();
+    for number in 0..450 {
+        let order = format!("order-{number}");
+        answer(&world, request_for(&order, &order), 404, None).await;
+        if number % 10 == 0 {
+            answer(&world, request_for(&order, &format!("paid-{number}")), 201, None).await;
+        } else {
+            unpaid.push(identity(&order).to_hex());
+        }
+    }
+    world.endpoint.flush(true).await.unwrap();
+
+    let shown: RerunPreview = serde_json::from_value(preview(&world, &not_found()).await).unwrap();
+    unpaid.sort();
+    assert_eq!(Vec::from_iter(shown.keys.into_iter().map(|key| key.identity)), unpaid);
+
+    // One pass over the index finds the errors, and a second one finds the successes.
+    let path = "/stored-errors/preview";
+    let of_nobody = json!({ "rule": "payments", "status": 404, "client": "nobody" });
+    let one_pass = Cost::of_post(&world, path, &of_nobody).await;
+    let all = Cost::of_post(&world, path, &not_found()).await;
+    assert!(one_pass.listed > 0 && all.listed <= 2 * one_pass.listed, "{one_pass:?}, {all:?}");
 }
 
 #[tokio::test]

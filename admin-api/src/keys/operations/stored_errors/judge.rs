@@ -64,6 +64,45 @@ pub(super) struct QualifiedKey {
     pub(super) request: String,
 }
 
+/// Verdicts that rest only on each key's own record so far.
+#[derive(Default)]
+pub(super) struct OwnVerdicts {
+    verdicts: Vec<RerunVerdict>,
+    candidates: Vec<Candidate>,
+}
+
+/// A key that qualifies by its own record.
+struct Candidate {
+    /// Where the key has its verdict.
+    index: usize,
+    identity: Identity,
+    record: Record,
+}
+
+impl OwnVerdicts {
+    /// How many of the keys may still qualify.
+    pub(super) const fn count_candidates(&self) -> usize {
+        self.candidates.len()
+    }
+
+    /// The final verdicts, in the order of their keys. A key that qualifies alone must still not
+    /// run if another key with its label may pay the same order.
+    ///
+    /// With many labels, this reads nearly all of the search index. So gather keys before you call it.
+    pub(super) async fn with_other_keys(self, admin: &Admin, actor: &Actor) -> Vec<RerunVerdict> {
+        let Self { mut verdicts, candidates } = self;
+        let keys: Vec<_> = candidates.iter().map(|key| (key.identity, &key.record)).collect();
+        let others = other_keys(admin, &actor.sees(), &keys, Search::BeforeRerun).await;
+
+        for (key, others) in candidates.iter().zip(others) {
+            if let Some(doubt) = doubt::against_rerun(&key.record, &others) {
+                verdicts[key.index] = RerunVerdict::Skipped(skip_reason_of_doubt(&doubt));
+            }
+        }
+        verdicts
+    }
+}
+
 impl Criteria {
     pub(super) fn new(errors: &StoredErrors) -> ApiResult<Self> {
         check_status_and_location(errors.status, errors.location.as_deref())?;
@@ -101,44 +140,47 @@ impl Criteria {
         actor: &Actor,
         identities: &[Identity],
     ) -> ApiResult<Vec<RerunVerdict>> {
+        let mut own = OwnVerdicts::default();
+        self.judge_records(admin, actor, identities, &mut own).await?;
+        Ok(own.with_other_keys(admin, actor).await)
+    }
+
+    /// Reads the records of these keys, and adds their verdicts to `own`.
+    pub(super) async fn judge_records(
+        &self,
+        admin: &Admin,
+        actor: &Actor,
+        identities: &[Identity],
+        own: &mut OwnVerdicts,
+    ) -> ApiResult<()> {
         let records = read_records(admin, identities).await?;
 
-        let mut verdicts = Vec::with_capacity(identities.len());
-        // The keys that qualify by their own records, and where each has its verdict in `verdicts`.
-        let mut qualified = Vec::new();
-        let mut indexes = Vec::new();
-        for (index, (identity, record)) in identities.iter().zip(&records).enumerate() {
-            let verdict = match record {
-                Ok(Some(record)) => self.judge_record(admin, actor, *identity, record).await?,
+        let mut candidates = Vec::new();
+        for (&identity, record) in identities.iter().zip(records) {
+            let verdict = match &record {
+                Ok(Some(record)) => self.judge_record(admin, actor, identity, record).await?,
                 Ok(None) => RerunVerdict::NotSelected,
                 Err(StoreError::Unreadable(_)) => RerunVerdict::Skipped(SkipReason::CannotCheck),
                 Err(error) => return Err(error.clone().into()),
             };
             if let (RerunVerdict::Qualifies(_), Ok(Some(record))) = (&verdict, record) {
-                qualified.push((*identity, record));
-                indexes.push(index);
+                candidates.push(Candidate { index: own.verdicts.len(), identity, record });
             }
-            verdicts.push(verdict);
+            own.verdicts.push(verdict);
         }
 
-        let proposed = proposal::read_all(admin, &qualified).await?;
-        for (index, (identity, record)) in indexes.iter().zip(&qualified) {
-            if let RerunVerdict::Qualifies(key) = &mut verdicts[*index]
+        let keys: Vec<_> = candidates.iter().map(|key| (key.identity, &key.record)).collect();
+        let proposed = proposal::read_all(admin, &keys).await?;
+        for Candidate { index, identity, record } in &candidates {
+            if let RerunVerdict::Qualifies(key) = &mut own.verdicts[*index]
                 && record.terms.second_person
             {
                 key.target.proposal = Some(Proposed::among(&proposed, *identity).id);
             }
         }
 
-        // A key that qualifies alone must still not run if another key with its label may pay the
-        // same order.
-        let others = other_keys(admin, &actor.sees(), &qualified, Search::BeforeRerun).await;
-        for ((index, (_, record)), others) in indexes.into_iter().zip(qualified).zip(others) {
-            if let Some(doubt) = doubt::against_rerun(record, &others) {
-                verdicts[index] = RerunVerdict::Skipped(skip_reason_of_doubt(&doubt));
-            }
-        }
-        Ok(verdicts)
+        own.candidates.extend(candidates);
+        Ok(())
     }
 
     /// The verdict as far as the key's own record goes.

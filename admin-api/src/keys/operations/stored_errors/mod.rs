@@ -37,7 +37,7 @@ use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::names::identity;
 use crate::{Admin, audit};
-use judge::{Criteria, QualifiedKey, RerunVerdict, count_skipped};
+use judge::{Criteria, OwnVerdicts, QualifiedKey, RerunVerdict, count_skipped};
 
 /// The overview shows this many errors, if their last replay is this recent.
 const RECENT_MAX: usize = 10;
@@ -179,9 +179,18 @@ pub(crate) async fn preview(
     let mut unread = indexed.identities.as_slice();
     let mut last_read = None;
     while !unread.is_empty() && preview.keys.len() < RERUN_MAX && Instant::now() < deadline {
-        let room = RERUN_MAX - preview.keys.len();
-        let (chunk, rest) = unread.split_at(unread.len().min(BULK_MAX).min(room));
-        for verdict in criteria.judge(&admin, &actor, chunk).await? {
+        // Gather enough keys to fill the preview, so that they share one search for other keys.
+        let mut own = OwnVerdicts::default();
+        let mut room = RERUN_MAX - preview.keys.len();
+        while !unread.is_empty() && room > 0 && Instant::now() < deadline {
+            let (chunk, rest) = unread.split_at(unread.len().min(BULK_MAX).min(room));
+            criteria.judge_records(&admin, &actor, chunk, &mut own).await?;
+            room = RERUN_MAX - preview.keys.len() - own.count_candidates();
+            last_read = chunk.last();
+            unread = rest;
+        }
+
+        for verdict in own.with_other_keys(&admin, &actor).await {
             match verdict {
                 RerunVerdict::NotSelected => {}
                 RerunVerdict::WordForId { path } => preview.left_out_by_path.add(&path),
@@ -192,8 +201,6 @@ pub(crate) async fn preview(
                 }
             }
         }
-        last_read = chunk.last();
-        unread = rest;
     }
 
     preview.requests = count_requests(qualified.iter().map(|key| (&*key.host, &*key.request)));
