@@ -27,7 +27,7 @@ use crate::tables::write_buffer::WriteBuffer;
 use entries::{CHUNK, Entries, IndexEntry, Item, Partition};
 
 pub use find::Indexed;
-pub use successes::PastSuccess;
+pub use successes::{PastSuccess, PastSuccesses};
 pub(crate) use terms::SearchTerms;
 
 /// The most search terms that are buffered for the store, and the most in one unsorted index entry.

@@ -25,6 +25,15 @@ pub struct PastSuccess {
     pub at: StoreTime,
 }
 
+/// The past successes of one label.
+#[derive(Clone, Debug)]
+pub struct PastSuccesses {
+    /// The latest ones.
+    pub found: Vec<PastSuccess>,
+    /// Whether the label may have more.
+    pub more: bool,
+}
+
 impl PastSuccess {
     /// Whether the key had this `identity`.
     #[must_use]
@@ -108,7 +117,7 @@ impl SearchIndex {
         &self,
         subjects: &[&Subject],
         most: usize,
-    ) -> Result<Vec<Vec<PastSuccess>>, StoreError> {
+    ) -> Result<Vec<PastSuccesses>, StoreError> {
         // A subject without a label gets an empty term, which matches nothing.
         let terms: Vec<_> =
             subjects.iter().map(|subject| search_term(subject).unwrap_or_default()).collect();
@@ -119,7 +128,7 @@ impl SearchIndex {
             // Under these terms, the index has an encoded success in place of each identity.
             let decoded =
                 found.identities.iter().map(|Identity(bytes)| PastSuccess::from_bytes(bytes));
-            successes.push(decoded.collect());
+            successes.push(PastSuccesses { found: decoded.collect(), more: found.more });
         }
         Ok(successes)
     }

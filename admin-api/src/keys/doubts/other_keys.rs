@@ -20,7 +20,7 @@ use latchkey_core::label::{KEYS_MAX, LabelGroup, LabelledKey, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
-use latchkey_state::search::{Indexed, PastSuccess};
+use latchkey_state::search::{Indexed, PastSuccess, PastSuccesses};
 use tokio::time::timeout;
 
 use crate::Admin;
@@ -47,7 +47,7 @@ pub(crate) enum Search {
 struct FromIndex {
     same_label: Indexed,
     same_key: Indexed,
-    successes: Vec<PastSuccess>,
+    successes: PastSuccesses,
 }
 
 /// The records of other keys. A key is missing if the store did not answer.
@@ -178,7 +178,7 @@ async fn find(
             gatherer.add_index(from_index.get(index), needs_index);
         }
         if search == Search::BeforeRerun {
-            gatherer.add_earlier_successes(past_successes.get(index).map(Vec::as_slice));
+            gatherer.add_earlier_successes(past_successes.get(index));
         }
         all.push(gatherer.others);
     }
@@ -298,7 +298,7 @@ impl Gatherer<'_> {
 
     /// Adds all that the index has `found`, and returns the reason why that may lack keys.
     fn add_found(&mut self, found: &FromIndex) -> Option<Gap> {
-        let mut gap = None;
+        let mut gap = found.successes.more.then_some(Gap::TooManyKeys);
         let by_name = [(NamedBy::Label, &found.same_label), (NamedBy::Key, &found.same_key)];
         for (shares, indexed) in by_name {
             if indexed.more && gap.is_none() {
@@ -313,7 +313,7 @@ impl Gatherer<'_> {
             }
         }
 
-        for success in &found.successes {
+        for success in &found.successes.found {
             self.add_success(success);
         }
         gap
@@ -373,12 +373,15 @@ impl Gatherer<'_> {
     /// label's history. `None` means that it could not be read.
     ///
     /// The index also counts a stored redirect as a success, so the key's own result is left out.
-    fn add_earlier_successes(&mut self, successes: Option<&[PastSuccess]>) {
+    fn add_earlier_successes(&mut self, successes: Option<&PastSuccesses>) {
         let Some(successes) = successes else {
             self.others.gap = Some(Gap::Unreadable);
             return;
         };
-        for success in successes {
+        if successes.more && matches!(self.others.gap, None | Some(Gap::OtherClients)) {
+            self.others.gap = Some(Gap::TooManyKeys);
+        }
+        for success in &successes.found {
             if !success.has_identity(&self.identity) || success.at < self.record.created_at {
                 self.add_success(success);
             }

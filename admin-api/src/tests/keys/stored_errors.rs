@@ -4,6 +4,7 @@ use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
 use latchkey_api::keys::rerun::RerunPreview;
 use latchkey_api::keys::stored_errors::ReplayedErrorList;
+use latchkey_core::label::KEYS_MAX;
 use latchkey_core::operation::{Claim, FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, Outcome, REST_US, Sealed};
 use latchkey_core::seal::Lock;
@@ -381,6 +382,37 @@ async fn an_order_that_an_expired_key_has_paid_does_not_run_again() {
     assert_eq!(rerun(&world, &not_found()).await["deleted"], 1);
     assert!(!retry_runs(&world, "again", 2).await);
     assert!(retry_runs(&world, "unpaid", 2).await);
+}
+
+#[tokio::test]
+async fn an_order_does_not_run_again_if_other_clients_hide_its_expired_payment() {
+    let world = World::start().await;
+    answer_next(&world, "1001", "paid", 201).await;
+    for number in 0..=KEYS_MAX {
+        world.clock.advance(SECOND_US);
+        world.driver.ping().await.unwrap();
+        let mut other = request_for("1001", "paid");
+        other.subject.client = format!("client-{number}");
+        let Reply::Claimed(claimed) =
+            world.gateway(vec![FilterEvent::Claim(other.clone())]).await.remove(0)
+        else {
+            panic!("not claimed");
+        };
+        let complete =
+            FilterEvent::Complete { ticket: other.ticket(claimed), outcome: outcome("paid") };
+        world.gateway(vec![complete]).await;
+    }
+    world.driver.bookkeeping().labels.flush().await.unwrap();
+    world.driver.bookkeeping().search.flush().await.unwrap();
+    for _ in 0..3_601 {
+        world.clock.advance(SECOND_US);
+        world.driver.ping().await.unwrap();
+    }
+
+    answer_next(&world, "1001", "again", 404).await;
+    answer_next(&world, "1002", "unpaid", 404).await;
+    assert_eq!(rerun(&world, &not_found()).await["deleted"], 1);
+    assert!(!retry_runs(&world, "again", 2).await);
 }
 
 /// Deletes the key `name` on its own, as an approval does.
