@@ -29,7 +29,8 @@ pub(crate) fn stamp_in(value: &Value) -> Option<StoreStamp> {
 }
 
 /// The entry that holds `stamp` (the store's id and last write time) in the shard `part`.
-pub(crate) fn stamp_entry(part: usize, stamp: &StoreStamp) -> Entry {
+#[must_use]
+pub fn stamp_entry(part: usize, stamp: &StoreStamp) -> Entry {
     let name = Name::first_in(part);
     let value = side_data::value(&text(stamp));
     Entry { collection: Collection::Stamps, name, value, kept: Kept::Listed }

@@ -10,6 +10,7 @@
 mod audit_log;
 mod filling;
 
+pub use crate::formats::stamps::stamp_entry;
 pub use audit_log::{latest_block_number, log_since};
 pub use filling::Filling;
 
@@ -22,7 +23,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::encode_record;
 
 use crate::formats::records;
-use crate::formats::stamps::{refusal, stamp_entry, stamp_in, stamps_of};
+use crate::formats::stamps::{refusal, stamp_in, stamps_of};
 use crate::{
     Change, Collection, Cursor, Entry, Inventory, Name, Store, StoreError, Swapped, Value, Version,
     Write,

@@ -8,6 +8,7 @@ use latchkey_api::text::many;
 use latchkey_core::data_loss::{Found, StoreStamp};
 use latchkey_state::open::drive;
 use latchkey_state::stores::sqlite::BackupFile;
+use latchkey_state::transfer::stamp_entry;
 use latchkey_state::{StoreError, Version};
 use serde_json::json;
 
@@ -104,7 +105,8 @@ async fn write(
     let keys =
         from.copy_entries(joined_bytes, async |page| backup.add(page).map_err(explain)).await?;
     let counts = from.name_in_error(from.store.counts()).await?;
-    backup.finish(&counts, stamp).map_err(explain)?;
+    backup.add(vec![stamp_entry(0, stamp)]).map_err(explain)?;
+    backup.finish(&counts).map_err(explain)?;
 
     publish(partial, file).map_err(|error| cannot_write(&error.to_string()))?;
     Ok(keys)

@@ -5,13 +5,11 @@
 
 use std::path::Path;
 
-use latchkey_core::data_loss::StoreStamp;
 use latchkey_core::record::counter::Counts;
 use rusqlite::Connection;
 
 use super::rows::Rows;
 use super::schema;
-use crate::formats::stamps::stamp_entry;
 use crate::stores::clock::wall_time;
 use crate::{Entry, StoreError};
 
@@ -54,13 +52,11 @@ impl BackupFile {
         Ok(added)
     }
 
-    /// Writes the store's `counts` and its `stamp`, and closes the file. It is on the disk when
-    /// this returns.
+    /// Writes the store's `counts`, and closes the file. It is on the disk when this returns.
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn finish(mut self, counts: &Counts, stamp: &StoreStamp) -> Result<(), StoreError> {
-        self.add(vec![stamp_entry(0, stamp)])?;
+    pub fn finish(self, counts: &Counts) -> Result<(), StoreError> {
         self.rows().add_counts(counts).map_err(explain)?;
         self.connection.execute_batch("COMMIT").map_err(explain)?;
         self.connection.close().map_err(|(_, error)| explain(error))
