@@ -41,9 +41,10 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         FindingKind::StoreAtRisk => (
             "Redis may evict keys, or Latchkey [may not read its \
              policy](store-details.md#managed-services). Or this server has failed three times in \
-             a row to open a new connection to the store.",
-            "Change the store's setting that the finding names, or check its password and \
-             certificate.",
+             a row to open a new connection to the store. Or it keeps failing to delete expired \
+             entries, for example on a [full disk](store-details.md#if-the-disk-fills-up).",
+            "Change the store's setting that the finding names, check its password and \
+             certificate, or add space.",
         ),
         FindingKind::UnansweredQuestions => (
             "An address for [questions](asking.md) has given no valid answer for a minute.",
