@@ -75,7 +75,10 @@ fn rewriting() -> Bootstrap {
 fn routes_that_come_by_rds_are_shared_with_the_users_config_source() {
     let (mut old, routes) = with_rds(envoy());
     let mut new = fitted(&old, &with_rules(RULES));
-    assert_eq!(rules(&mut new)["rules"][0]["execute"], json!({ "cluster": "latchkey_execute" }));
+    assert_eq!(
+        rules(&mut new)["rules"][0]["execute"],
+        json!({ "cluster": "latchkey_execute", "context": true })
+    );
     assert_eq!(new.manager(1, "rds"), old.manager(0, "rds"));
     assert!(run(&old, &with_rules(RULES)).unwrap().lacks_routes);
 
@@ -102,7 +105,10 @@ fn latchkeys_own_filters_under_rds_are_not_taken_for_a_login() {
 fn a_direct_filter_under_rds_gets_the_internal_listener_that_check_advises() {
     let (direct, _) = with_rds(direct_by_default());
     let mut new = fitted(&direct, &IntoRequest::default());
-    assert_eq!(rules(&mut new)["rules"][0]["execute"], json!({ "cluster": "latchkey_execute" }));
+    assert_eq!(
+        rules(&mut new)["rules"][0]["execute"],
+        json!({ "cluster": "latchkey_execute", "context": true })
+    );
 }
 
 #[test]

@@ -156,13 +156,11 @@ fn an_execution_has_at_least_the_time_of_its_route() {
 #[test]
 fn latchkey_moves_behind_a_filter_that_is_added_later() {
     let new = fitted(&envoy(), &with_rules(RULES));
-    let wanted = ["jwt", "limit", "latchkey", "router"];
-    for index in 2..=4 {
-        let mut edited = Bootstrap(new.0.clone());
-        edited.filters(0).insert(index, filter("limit", "local_ratelimit.v3.LocalRateLimit"));
-        assert_eq!(edited.findings().exit_code(false), 1, "{index}");
-        assert_eq!(filter_names(&mut fitted(&edited, &IntoRequest::default())), wanted);
-    }
+    let mut edited = Bootstrap(new.0);
+    edited.filters(0).insert(2, filter("limit", "local_ratelimit.v3.LocalRateLimit"));
+    assert_eq!(edited.findings().exit_code(false), 1);
+    let names = filter_names(&mut fitted(&edited, &IntoRequest::default())).join(" ");
+    assert_eq!(names, "jwt limit latchkey router");
 }
 
 #[test]

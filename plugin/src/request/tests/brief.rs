@@ -51,7 +51,9 @@ proptest! {
         (content_type, body) in select(BODIES),
     ) {
         let fields = fields.into_iter().map(|(name, value)| (name.to_owned(), value));
-        let config = config(&Value::Object(fields.collect()));
+        let mut fields = Value::Object(fields.collect());
+        fields["open_to_strangers"] = false.into();
+        let config = config(&fields);
         lines.push(("content-type", content_type));
         let headers = request(&lines);
 
@@ -76,7 +78,9 @@ proptest! {
 
 #[test]
 fn a_request_without_a_key_has_all_its_fingerprints_at_once() {
-    let config = config(&json!({"once_per": "body:order", "key": {"required": false}}));
+    let config = config(
+        &json!({"once_per": "body:order", "key": {"required": false}, "open_to_strangers": false}),
+    );
     let headers = without("idempotency-key", &[("content-type", b"application/json")]);
     assert!(!brief(&config, &headers, br#"{"order":"1"}"#).digests.is_brief());
 }

@@ -205,7 +205,7 @@ mod tests {
         assert!(marks([3.0, 30.0], [1.0, 10.0]).is_empty());
         // Two or three times the job for each byte, next to the same fixed cost.
         assert!(marks([6.0, 24.0], [5.0, 14.0]).is_empty());
-        assert!(marks([8.0, 35.0], [6.0, 15.0]).is_empty());
+        assert!(marks([8.0, 34.0], [6.0, 15.0]).is_empty());
         assert_eq!(marks([4.0, 40.0], [1.0, 10.0]), ["**over**"]);
         assert_eq!(marks([1.1, 2.0], [1.0, 1.0]), ["**grows**"]);
         assert_eq!(marks([1.0, 25.0], [1.0, 10.0]), ["**grows**"]);

@@ -161,7 +161,7 @@ fn queued_requests_share_the_memory_limit_and_give_way_to_responses() {
         json["limits"] = json!({"executions_max": 1, "bytes_max": 3_000, "client_percent": 100});
     });
     let running = it.running("k1");
-    let inputs = ["k2", "k3", "k4"].map(|key| it.submission(key, &[b'a'; 280]));
+    let inputs = ["k2", "k3", "k4"].map(|key| it.submission(key, &[b'a'; 1_000]));
     it.feed_all(inputs.into());
     assert_eq!(it.counted(Metric::Overloads), 1);
 
