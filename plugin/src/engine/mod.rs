@@ -79,7 +79,7 @@ pub use memory::{Ledger, Usage};
 use admission::Admission;
 use admission::delay::Delay;
 use admission::outage::Health;
-use admission::queue::{NewRequest, Queue, WaitsFor};
+use admission::queue::{NewRequest, Queue};
 use admission::response_sizes::{Endpoint, ResponseSizes};
 use batch::lanes::{Batch, Lanes};
 use batch::pacing::Gathering;
@@ -148,6 +148,8 @@ pub struct Engine {
     gathering: Gathering,
     /// Whether a gRPC stream to the server is open.
     has_state_stream: bool,
+    /// The bytes of requests that this event has hashed again, to complete their brief claims.
+    rehashed_bytes: u64,
     is_debugging: bool,
 }
 
@@ -186,6 +188,7 @@ impl Engine {
             draining: false,
             gathering: Gathering::default(),
             has_state_stream: false,
+            rehashed_bytes: 0,
             is_debugging: false,
         }
     }
@@ -251,6 +254,7 @@ impl Engine {
         now_us: u64,
     ) -> Vec<Command> {
         self.delay.update(now_us, self.timeout_us());
+        self.rehashed_bytes = 0;
 
         let mut out = Vec::new();
         let mut gone_streams = BTreeSet::new();
@@ -307,9 +311,9 @@ impl Engine {
         self.trim_kept_calls(now_us, &mut out);
 
         // Queued requests fill up the next call. Once that has left, there is room for more.
-        self.admit_queued(WaitsFor::Place, now_us, &mut out);
+        self.admit_queued(now_us, &mut out);
         self.flush(now_us, &mut out);
-        while self.admit_queued(WaitsFor::Place, now_us, &mut out) {
+        while self.admit_queued(now_us, &mut out) {
             self.flush(now_us, &mut out);
         }
         self.balance_queue(now_us, &mut out);

@@ -3,7 +3,6 @@
 //! An *execution* is the filter's work on one request, from claiming its key to reporting its
 //! result. Its *operations* are its messages to the server.
 
-use super::admission::queue::WaitsFor;
 use super::batch::lanes::Ready;
 use super::execution::{Need, OperationState, Stage};
 use super::{CallResult, Command, Engine, WHOLE_BODY};
@@ -28,7 +27,7 @@ impl Engine {
     pub(super) fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.time_out_queued(now_us, out);
         // Thousands of lines can wait for memory, which is too many to read at each event.
-        self.admit_queued(WaitsFor::Memory, now_us, out);
+        self.recall_queued();
         self.time_out_waiters(now_us, out);
         // Repeat the upstream calls that never reached a host. Do this before the timeouts below,
         // which would report the outcome of such an unsent request as unknown.

@@ -11,7 +11,8 @@
 //! event loop, and so delay all calls.
 //!
 //! A request whose response will be large also needs memory for that response, which stays reserved
-//! until the response is there. Other requests ignore these reservations, and so never wait for them.
+//! until the response is there. If that is lacking at its turn, it steps aside until there is some.
+//! Other requests ignore these reservations, and so never wait for them.
 //!
 //! A session's request (`one_at_a_time`) never waits in the queue. A server keeps the first
 //! response of a double click only for a short time, so a wait could pay twice.
@@ -65,7 +66,7 @@ impl Engine {
 
     /// Whether requests wait for a place, or have just waited in vain.
     pub(super) fn lacks_places(&self) -> bool {
-        self.admission.is_stalled || !self.queue.is_empty()
+        self.admission.is_stalled || self.queue.has_any(WaitsFor::Place)
     }
 
     /// Starts an execution for `request`, or queues it, or refuses it.
@@ -75,16 +76,18 @@ impl Engine {
             return self.refuse(&request, out);
         }
 
-        let reserved = request.reservation(&self.response_sizes, &self.config.limits);
-        let waits_for = if reserved > 0 { WaitsFor::Memory } else { WaitsFor::Place };
-        let is_next = request.is_session()
-            || (!self.queue.has_earlier(&request, waits_for) && self.takes_claims(now_us));
-        if is_next && request.fits(reserved, &self.memory, &self.config.limits) {
+        let is_next =
+            request.is_session() || (!self.queue.has_client(client) && self.takes_claims(now_us));
+        let has_place = is_next && request.fits(&self.memory, &self.config.limits);
+        let needs_to_step_aside = !request.is_session()
+            && (self.queue.waits_for_memory_like(&request) || !self.can_reserve_for(&request));
+        if has_place && !needs_to_step_aside {
             self.start_execution(request, now_us, out);
         } else if request.is_session() && self.is_outage(now_us) {
             self.give_up_without_claim(&request, out);
         } else if !request.is_session() && self.may_queue(client, now_us) {
             let was_server_awaited = self.awaits_server();
+            let waits_for = if has_place { WaitsFor::Memory } else { WaitsFor::Place };
             self.queue.push(NewRequest { was_server_awaited, ..request }, waits_for);
         } else {
             if self.admission.refused_clients.len() < REFUSED_CLIENTS_MAX {
@@ -95,19 +98,15 @@ impl Engine {
     }
 
     /// Gives the free places to queued requests. Returns whether any has got one.
-    pub(super) fn admit_queued(
-        &mut self,
-        waits_for: WaitsFor,
-        now_us: u64,
-        out: &mut Vec<Command>,
-    ) -> bool {
+    pub(super) fn admit_queued(&mut self, now_us: u64, out: &mut Vec<Command>) -> bool {
         let mut has_admitted = false;
-        while !self.queue.is_empty() && self.takes_claims(now_us) {
-            let Self { queue, memory, config: Config { limits, .. }, response_sizes, .. } = self;
-            let fits = |request: &NewRequest| {
-                request.fits(request.reservation(response_sizes, limits), memory, limits)
-            };
-            let Some(request) = queue.pop_next(waits_for, fits) else { break };
+        while self.queue.has_any(WaitsFor::Place) && self.takes_claims(now_us) {
+            let fits = |request: &NewRequest| request.fits(&self.memory, &self.config.limits);
+            let Some(request) = self.queue.pop_next(WaitsFor::Place, fits) else { break };
+            if !self.can_reserve_for(&request) {
+                self.queue.push(request, WaitsFor::Memory);
+                continue;
+            }
 
             self.log_queued(&request, now_us, out);
             self.admission.moved_us = self.delay.working_us(now_us);
@@ -115,6 +114,30 @@ impl Engine {
             has_admitted = true;
         }
         has_admitted
+    }
+
+    /// Lets as many requests wait for a place again as there is memory for their responses.
+    pub(super) fn recall_queued(&mut self) {
+        let Self { queue, memory, config: Config { limits, .. }, response_sizes, .. } = self;
+        let needed = |request: &NewRequest| request.reservation(response_sizes, limits);
+
+        let mut recalled = Vec::new();
+        while let Some(request) = queue.pop_next(WaitsFor::Memory, |request| {
+            memory.can_reserve(request.client(), needed(request), limits)
+        }) {
+            memory.reserve(request.client(), needed(&request));
+            recalled.push(request);
+        }
+        // These reservations have only counted how many fit. A request gets its own with its place.
+        for request in recalled {
+            memory.end_reservation(request.client(), needed(&request));
+            queue.push(request, WaitsFor::Place);
+        }
+    }
+
+    fn can_reserve_for(&self, request: &NewRequest) -> bool {
+        let needed = request.reservation(&self.response_sizes, &self.config.limits);
+        self.memory.can_reserve(request.client(), needed, &self.config.limits)
     }
 
     /// Answers the queued requests that have waited too long.
@@ -308,10 +331,9 @@ impl NewRequest {
         if is_small { 0 } else { predicted }
     }
 
-    /// Whether `limits` allow an execution for this request, with `reserved` bytes for its response.
-    fn fits(&self, reserved: u64, memory: &Ledger, limits: &Limits) -> bool {
+    /// Whether `limits` allow an execution for this request.
+    fn fits(&self, memory: &Ledger, limits: &Limits) -> bool {
         memory.has_room(self.client(), Usage { executions: 1, bytes: self.bytes }, limits)
-            && memory.can_reserve(self.client(), reserved, limits)
     }
 
     fn answer(&self, response: HttpResponse) -> Command {

@@ -34,7 +34,7 @@ pub(in crate::engine) struct NewRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::engine) enum WaitsFor {
     Place,
-    /// Memory for its large response, and then a place.
+    /// Memory for its large response.
     Memory,
 }
 
@@ -93,7 +93,7 @@ impl Lines {
 
 impl Queue {
     pub(in crate::engine) fn is_empty(&self) -> bool {
-        self.for_place.by_name.is_empty() && self.for_memory.by_name.is_empty()
+        !self.has_any(WaitsFor::Place) && !self.has_any(WaitsFor::Memory)
     }
 
     /// The number and the memory of the queued requests.
@@ -106,17 +106,25 @@ impl Queue {
         self.for_place.by_name.contains_key(client)
     }
 
-    /// Whether an earlier request has its turn before `request`.
-    pub(in crate::engine) fn has_earlier(&self, request: &NewRequest, waits_for: WaitsFor) -> bool {
-        self.has_client(request.client())
-            || (waits_for == WaitsFor::Memory
-                && self.for_memory.by_name.contains_key(&*request.line(waits_for)))
+    pub(in crate::engine) fn has_any(&self, waits_for: WaitsFor) -> bool {
+        match waits_for {
+            WaitsFor::Place => !self.for_place.by_name.is_empty(),
+            WaitsFor::Memory => !self.for_memory.by_name.is_empty(),
+        }
     }
 
+    /// Whether a request with the client and the endpoint of `request` waits for memory.
+    pub(in crate::engine) fn waits_for_memory_like(&self, request: &NewRequest) -> bool {
+        self.has_any(WaitsFor::Memory)
+            && self.for_memory.by_name.contains_key(&*request.line(WaitsFor::Memory))
+    }
+
+    /// Puts `request` behind those in its line that have arrived before it.
     pub(in crate::engine) fn push(&mut self, request: NewRequest, waits_for: WaitsFor) {
         self.ledger.add_unchecked(request.client(), request.bytes);
-        let line = request.line(waits_for).into_owned();
-        self.parts(waits_for).0.by_name.entry(line).or_default().push_back(request);
+        let name = request.line(waits_for).into_owned();
+        let line = self.parts(waits_for).0.by_name.entry(name).or_default();
+        line.insert(line.partition_point(|other| other.arrived_us <= request.arrived_us), request);
     }
 
     /// Takes the next request in turn that `fits`, and whose client is still there.

@@ -27,6 +27,9 @@ use super::{Command, Engine};
 use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
 
+/// One event begins to hash no further request once it has hashed this many bytes again.
+const REHASHED_BYTES_MAX: u64 = 1 << 20;
+
 impl Engine {
     /// Acts on the server's `result` for the operation of execution `id`, and queues its next one.
     /// `key_standing` says whether the key is running, has succeeded or has failed, for the
@@ -106,11 +109,9 @@ impl Engine {
                 self.on_claim_granted(id, claimed, sent_us, now_us, out);
             }
             // The last release's server does not ask for the fingerprints that a brief claim lacks.
-            Reply::NotClaimed(Verdict::Mismatch(_) | Verdict::RuleChanged)
-                if execution.lacks_fingerprints() =>
-            {
-                execution.complete_claim(rule, &self.secrets);
-            }
+            Reply::NotClaimed(
+                Verdict::Mismatch(_) | Verdict::RuleChanged | Verdict::OrderCompleted { .. },
+            ) if execution.lacks_fingerprints() => self.complete_claim(id),
             Reply::NotClaimed(verdict) => self.on_claim_refused(id, verdict, now_us, out),
             Reply::Fenced(verdict) => self.end_claim_with_verdict(id, verdict, now_us, out),
             // A retry budget must be charged first. With this flag, the same claim is sent again
@@ -119,7 +120,7 @@ impl Engine {
                 execution.needs_retry_token = true;
             }
             // The record has another fingerprint or a redirect, so a brief claim is not enough.
-            Reply::ClaimAgain(Detour::InFull) => execution.complete_claim(rule, &self.secrets),
+            Reply::ClaimAgain(Detour::InFull) => self.complete_claim(id),
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
             // Too many of the rule's webhook events wait for an operator's decision. This request
             // ends like a waiter, whether or not it has waited.
@@ -142,6 +143,17 @@ impl Engine {
                 execution.claim_may_have_landed = true;
                 self.retry_unanswered(id, now_us);
             }
+        }
+    }
+
+    /// Completes a brief claim, unless this event has hashed enough. The claim then goes out as it
+    /// is, and the server asks again.
+    fn complete_claim(&mut self, id: u64) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        if self.rehashed_bytes < REHASHED_BYTES_MAX {
+            self.rehashed_bytes = self.rehashed_bytes.saturating_add(execution.bytes);
+            execution.complete_claim(rule, &self.secrets);
         }
     }
 

@@ -1,12 +1,16 @@
 //! A claim has older fingerprints, and the digests that recognise a followed redirect (`deliveries`),
 //! only when the server needs them.
 
-use latchkey_core::operation::{Detour, Reply, Verdict};
+use latchkey_core::operation::{Detour, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::wire::encode_reply;
 
-use super::fixture::{Fixture, LEASE, MS};
-use super::replies::{claimed, refused};
+use super::fixture::{Fixture, LEASE, MS, event};
+use super::replies::{claimed, refused, retry_later};
 use crate::metric::Metric;
+
+fn is_brief(operation: &Operation) -> bool {
+    matches!(event(operation), FilterEvent::Claim(claim) if claim.is_brief)
+}
 
 #[test]
 fn a_claim_omits_the_digests_for_recognising_redirects_until_the_server_asks() {
@@ -19,6 +23,38 @@ fn a_claim_omits_the_digests_for_recognising_redirects_until_the_server_asks() {
     assert_eq!((second.claim().is_brief, second.claim().deliveries.len()), (false, 2));
     assert_eq!(second.claim().execution, first.claim().execution);
     assert_eq!((first.claim().candidates.len(), second.claim().candidates.len()), (1, 3));
+}
+
+#[test]
+fn one_reply_completes_few_large_claims_and_the_others_follow() {
+    let mut it = Fixture::greeted();
+    let inputs = ["a", "b", "c"].map(|key| it.submission(key, &vec![0; 600_000]));
+    it.feed_all(inputs.into());
+    let mut call = it.call();
+    for still_brief in [1, 0] {
+        let replies = call.operations.iter().map(|operation| {
+            if is_brief(operation) {
+                encode_reply(Reply::ClaimAgain(Detour::InFull))
+            } else {
+                retry_later()
+            }
+        });
+        it.reply(&call, replies.collect());
+        call = it.call();
+        assert_eq!(
+            call.operations.iter().filter(|operation| is_brief(operation)).count(),
+            still_brief
+        );
+    }
+}
+
+#[test]
+fn a_brief_claim_for_a_completed_order_is_repeated_in_full() {
+    let mut it = Fixture::greeted();
+    let stream = it.submit("a");
+    let brief = it.call();
+    it.reply(&brief, vec![refused(Verdict::OrderCompleted { status: 201 })]);
+    assert!(it.waits(stream) && !it.call().claim().is_brief);
 }
 
 #[test]

@@ -132,8 +132,9 @@ fn without_key<'r>(recipes: &[Configured<'r>], rule: &Rule) -> Vec<(Recipe, Owne
     if rule.is_for_events() {
         return Vec::new();
     }
-    // An observed request cannot be hashed later. If its record is from a time with `once_per`, it
-    // counts as another request, whose failure never frees the key.
+    // Say that the key `k1` was stored under `once_per`, and its retry is observed without that
+    // field. The retry then counts as a reuse of `k1`. That only miscounts, and saves hashing each
+    // observed body twice.
     if rule.mode == RuleMode::Observe && rule.once_per.is_none() {
         return Vec::new();
     }

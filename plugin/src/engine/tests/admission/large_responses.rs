@@ -1,10 +1,11 @@
 //! A request reserves memory for its response, and waits before its claim if that does not fit.
 
+use latchkey_core::operation::{FilterEvent, Operation};
 use latchkey_core::record::ExecutionId;
 
 use crate::engine::Input;
 use crate::engine::admission::OVERLOAD_WAIT_MAX_US;
-use crate::engine::tests::fixture::{Fixture, LEASE, MS, PATIENCE, answered, secrets};
+use crate::engine::tests::fixture::{Fixture, LEASE, MS, PATIENCE, answered, event, secrets};
 use crate::engine::tests::replies::*;
 use crate::request::{Decision, Headers, admit};
 
@@ -16,6 +17,7 @@ fn worker() -> Fixture {
         json["limits"]["bytes_max"] = 1_000_000.into();
         json["limits"]["executions_max"] = 100.into();
         json["rules"][0]["lease_ms"] = 60_000.into();
+        json["rules"][0]["store"]["response_body_max_bytes"] = EXPORT.into();
     })
 }
 
@@ -90,6 +92,47 @@ fn small_payments_of_the_same_rule_and_client_pass_the_waiting_exports() {
 
     it.post("/payments", 100, 90);
     assert_eq!(it.grant_all().len(), 90);
+}
+
+#[test]
+fn an_export_gets_its_turn_among_payments_that_fill_all_places() {
+    let mut it = worker();
+    it.see("/payments", 201, 100);
+    it.see("/payments/export", 200, EXPORT);
+    it.post("/payments/export", 1, 4);
+    let exports = it.grant_all();
+    it.pass(MS);
+    it.post("/payments", 100, 200);
+    let payments = it.grant_all();
+    assert_eq!((exports.len(), payments.len()), (3, 97));
+
+    // A payment takes the place at once, before a tick has seen the free memory.
+    it.finish(exports[0], 200, EXPORT);
+    assert_eq!(it.grant_all().len(), 1);
+    it.pass(50 * MS);
+    it.finish(payments[0], 201, 100);
+    it.pass(5 * MS);
+    assert_eq!(it.call().keys(), ["key-4"]);
+}
+
+#[test]
+fn all_responses_that_had_a_reservation_are_stored_whole_if_they_come_at_once() {
+    let mut it = worker();
+    it.see("/payments/export", 200, EXPORT);
+    it.post("/payments/export", 1, 3);
+    for execution in it.grant_all() {
+        it.upstream(execution, answered(200, &vec![0; EXPORT]));
+    }
+
+    let mut stored_whole = 0;
+    for _ in 0..3 {
+        for call in it.calls() {
+            let is_whole = |operation: &&Operation| matches!(event(operation), FilterEvent::Complete { outcome, .. } if outcome.text.len() > EXPORT);
+            stored_whole += call.operations.iter().filter(is_whole).count();
+            it.reply(&call, vec![reported(); call.operations.len()]);
+        }
+    }
+    assert_eq!(stored_whole, 3);
 }
 
 #[test]
