@@ -1,7 +1,7 @@
 //! `envoy-config --into`: builds the Latchkey filter, and puts it before the router.
 //!
-//! A `Guard` is a Latchkey filter that the file already has. A filter is *attached* if it passes requests on to the later filters, and
-//! does not send them upstream itself.
+//! A `Guard` is a Latchkey filter that the file already has. A filter is *attached* if it passes
+//! requests on to the later filters, and does not send them upstream itself.
 //!
 //! Each index refers to the list in the user's file. Filters that are inserted before the same
 //! index keep the order in which they were planned.

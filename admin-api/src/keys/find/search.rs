@@ -58,11 +58,11 @@ pub(super) async fn search(
 }
 
 /// The searches whose result `needs_more` work, and those results.
-fn select<'s, 't, 'r, Found>(
+fn select<'s, 't, 'r, T>(
     searches: &[&'s SearchTerms<'t>],
-    results: &'r mut [Found],
-    needs_more: impl Fn(&Found) -> bool,
-) -> (Vec<&'s SearchTerms<'t>>, Vec<&'r mut Found>) {
+    results: &'r mut [T],
+    needs_more: impl Fn(&T) -> bool,
+) -> (Vec<&'s SearchTerms<'t>>, Vec<&'r mut T>) {
     searches.iter().copied().zip(results).filter(|(_, result)| needs_more(result)).unzip()
 }
 

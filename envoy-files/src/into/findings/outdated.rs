@@ -9,8 +9,9 @@ use crate::into::plan::Target;
 use crate::node::Node;
 use crate::read::Inner;
 
-/// The path at which the internal listener `name`, or a rule that calls it, differs from what the client's
-/// listener needs. `None` if they do not, or if no such generated listener shares its routes.
+/// The path at which the internal listener `name`, or a rule that calls it, differs from what the
+/// client's listener needs. `None` if they do not, or if no such generated listener shares its
+/// routes.
 pub(super) fn outdated(target: &Target<'_>, name: &str) -> Option<String> {
     let Inner::Managers(managers) = target.gateway.inner(name) else { return None };
     let inner =

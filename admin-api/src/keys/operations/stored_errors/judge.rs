@@ -179,7 +179,13 @@ impl Criteria {
             }
         }
 
-        own.candidates.extend(candidates);
+        for mut candidate in candidates {
+            // A stored error page can have 1 MB, and the search for other keys does not read it.
+            if let State::Completed { outcome, .. } = &mut candidate.record.state {
+                outcome.text = Vec::new();
+            }
+            own.candidates.push(candidate);
+        }
         Ok(())
     }
 
