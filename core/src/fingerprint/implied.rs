@@ -82,7 +82,9 @@ fn is_token_beside_name(name: &str, headers: &[(String, String)]) -> bool {
 
 fn ends_with_word(name: &str, words: &[&str]) -> bool {
     let without_id = name.strip_suffix("id").map_or(name, |rest| rest.trim_end_matches(['-', '_']));
-    words.iter().any(|word| without_id.ends_with(word))
+    // This runs for each header of a request, so compare the last letter first.
+    let last = without_id.bytes().last();
+    words.iter().any(|word| word.bytes().last() == last && without_id.ends_with(word))
 }
 
 impl Implied {

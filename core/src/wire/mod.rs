@@ -92,9 +92,8 @@ pub struct RawReply {
     /// of data.
     #[prost(message, optional, tag = "3")]
     pub sighting: Option<state_v1::Sighting>,
-    /// Whether claims may [omit](crate::operation::Claim::is_brief) the digests that
-    /// recognise a request as following a redirect, because the server asks for them when it needs
-    /// them.
+    /// Whether claims may be [brief](crate::operation::Claim::is_brief), because the server asks for
+    /// the rest when it needs that.
     #[prost(bool, tag = "4")]
     pub asks_for_deliveries: bool,
 }

@@ -3,6 +3,8 @@
 
 use std::borrow::Cow;
 
+use encoding_rs::Encoding;
+
 use crate::config::{Part, Rule};
 use crate::fingerprint::multipart::HeaderValue;
 use crate::http::body_fields::{Decoding, FORM};
@@ -29,16 +31,26 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let decoding = self.decoding.for_type(&content_type);
         let is_utf8 = decoding == Decoding::default()
             && !content_type.is_multipart()
-            && std::str::from_utf8(self.body).is_ok();
+            && Encoding::utf8_valid_up_to(self.body) == self.body.len();
         let is_alike = is_utf8 || (self.body.is_ascii() && !decoding.is_wide());
-        let has = |text: &&str| memchr::memmem::find(self.body, text.as_bytes()).is_some();
 
         let may_differ = !is_alike
-            || ["\0", "\u{fffd}", "\\uff", "\\uFF"].iter().any(has)
+            || has_zero_or_replacement(self.body)
             || has_escape_beyond_ascii(self.body)
             || self.is_json_as_form();
         may_differ.then_some(Self { decoding: Decoding::Guessed, ..*self })
     }
+}
+
+/// Whether `body` may have a zero byte, or the character for invalid bytes.
+fn has_zero_or_replacement(body: &[u8]) -> bool {
+    // Most bodies lack the first byte of each of these texts, which one pass shows.
+    let Some(rest) = memchr::memchr3(0, 0xef, b'\\', body).and_then(|first| body.get(first..))
+    else {
+        return false;
+    };
+    let has = |text: &&str| memchr::memmem::find(rest, text.as_bytes()).is_some();
+    ["\0", "\u{fffd}", "\\uff", "\\uFF"].iter().any(has)
 }
 
 /// Whether `body` has an escape such as `%C3` or `%00`.
