@@ -24,7 +24,7 @@ mod site;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-use crate::command::{cargo, is_ci, output};
+use crate::command::{is_ci, output, workspace};
 use crate::{Outcome, fail};
 pub(crate) use browser::{axe, chromium};
 pub(crate) use envoy::{envoy, exact_envoy};
@@ -132,13 +132,16 @@ pub(crate) fn postgres() -> Outcome<PathBuf> {
 pub(crate) fn peer() -> Outcome<PathBuf> {
     const NAME: &str = "idempotent-proxy-server";
     const VERSION: &str = "1.2.2";
+    // Its Redis client does not compile with Rust 1.100, where `!` no longer falls back to `()`.
+    const TOOLCHAIN: &str = "1.95.0";
     if let Some(found) = chosen(PEER_PROGRAM)?.or_else(|| on_path(NAME)) {
         return Ok(found);
     }
     // Cargo compares the crate with the hash in the registry's index, which never changes for a
     // version. `--locked` pins the hashes of its dependencies.
     let folder = folder::filled(&format!("{NAME}-{VERSION}"), "crates.io", VERSION, |folder| {
-        let mut install = cargo()?;
+        let mut install = crate::wasm::in_workspace("rustup", &workspace()?);
+        install.args(["run", "--install", TOOLCHAIN, "cargo"]);
         install.args(["install", "--locked", "--version", VERSION, "--root"]).arg(folder).arg(NAME);
         folder::step(&mut install, &format!("install {NAME} {VERSION}"))
     })?;
