@@ -1,6 +1,5 @@
 //! Tests of batching operations into calls to the server, and of calls that fail for some or all operations.
 
-use latchkey_core::operation::Verdict;
 use latchkey_core::wire::{Message, NOT_APPLIED_HEADER, encode_operation};
 
 use super::fixture::{Fixture, LEASE, MS, SECOND_CALL, TIMEOUT, answered};

@@ -32,7 +32,9 @@ type Cost<'a> = LocalBoxFuture<'a, anyhow::Result<Duration>>;
 
 /// Does something once at a scale, checks the result, and returns its cost. A sum does both parts.
 #[derive(Clone)]
-pub(super) struct Work(Rc<dyn Fn(&mut Sites, usize) -> Cost<'_>>);
+pub(super) struct Work(Rc<AtScale>);
+
+type AtScale = dyn Fn(&mut Sites, usize) -> Cost<'_>;
 
 /// A baseline, with its name in the table.
 #[derive(Clone)]

@@ -1,6 +1,6 @@
 //! Tests that an outage of the servers uses up no limit, and ends with the first reply.
 
-use latchkey_core::operation::{FilterEvent, Verdict};
+use latchkey_core::operation::FilterEvent;
 
 use crate::engine::tests::fixture::{
     Fixture, LEASE, MS, PATIENCE, StateCall, TIMEOUT, answered, event,

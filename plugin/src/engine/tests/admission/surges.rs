@@ -1,6 +1,6 @@
 //! Tests that new requests wait while places keep coming free, and that admitted work comes first.
 
-use latchkey_core::operation::{FilterEvent, Verdict};
+use latchkey_core::operation::FilterEvent;
 use serde_json::json;
 
 use crate::engine::tests::fixture::{Fixture, LEASE, MS, PATIENCE, TIMEOUT, answered, event};
