@@ -33,7 +33,7 @@ jobs:
       - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: ~/.cache/latchkey
-          key: ${{ matrix.lane }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', '.python-version', 'xtask/pins/**', 'xtask/src/tools/**', 'latchkey/src/up/envoy.pip.txt') }}
+          key: ${{ matrix.lane }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', '.python-version', 'xtask/pins/**', 'xtask/src/tools/**', 'crates/latchkey/src/up/envoy.pip.txt') }}
       - run: .ci/run ${{ matrix.lane }}
 
   # The README may promise a Mac once this job has passed.

@@ -24,7 +24,7 @@ REQUEST_BODY, CALL_BODY, MESSAGE, CONFIGURATION = 0, 4, 5, 7
 REQUEST_HEADERS = 0
 CONTINUE, STOP_AND_BUFFER = 0, 1
 
-# Numbers of `core/src/wire/stream.rs`.
+# Numbers of `crates/core/src/wire/stream.rs`.
 BATCH, OK = b"\x01", b"\x00\xc8"
 
 ENVIRONMENT = b"LATCHKEY_SECRET=0123456789abcdef0123456789abcdef\0"

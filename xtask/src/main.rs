@@ -21,7 +21,7 @@ mod sums;
 mod test;
 mod tools;
 mod version;
-#[path = "../../latchkey/build/wasm.rs"]
+#[path = "../../crates/latchkey/build/wasm.rs"]
 #[expect(dead_code, reason = "only the server's build reads the built files")]
 mod wasm;
 

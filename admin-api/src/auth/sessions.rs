@@ -1,5 +1,5 @@
 //! Stores browsers' sessions, and sets their longest life. The idle timeout is in
-//! `state/src/collections.rs`.
+//! `crates/state/src/collections.rs`.
 //!
 //! Sessions are in the store, so they work on every server, and survive a restart.
 //!

@@ -1,4 +1,4 @@
-//! Sends errors as problem details (RFC 9457). `admin-api/types/src/problem.rs` has their statuses
+//! Sends errors as problem details (RFC 9457). `crates/api-types/src/problem.rs` has their statuses
 //! and titles.
 
 use std::collections::BTreeMap;

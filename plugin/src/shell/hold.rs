@@ -1,7 +1,7 @@
 //! Lets the callback for a request's body return `StopIterationAndWatermark`, which the SDK's
 //! `Action` lacks.
 //!
-//! `latchkey/build/filter.rs` exports the function below in place of the SDK's. A filter that was
+//! `crates/latchkey/build/filter.rs` exports the function below in place of the SDK's. A filter that was
 //! built without this step only pauses, so a large upload under `match.when` can overflow Envoy's
 //! buffer.
 //!

@@ -14,13 +14,13 @@ from stores import Entry, Store, StorePrograms
 # The collections that this version never writes, each with the reason.
 NEVER_WRITTEN = {"aliases": "The search index has replaced it, and only the entries of older versions are still read."}
 
-# A row of the list in `state/src/collections.rs`.
+# A row of the list in `crates/state/src/collections.rs`.
 ROW = re.compile(r'^    \w+: "(\w+)", ', re.MULTILINE)
 
 
 def all_collections(source: Path) -> list[str]:
     """In the order of their numbers."""
-    return ROW.findall((source / "state/src/collections.rs").read_text())
+    return ROW.findall((source / "crates/state/src/collections.rs").read_text())
 
 
 def check_is_complete(file: str, entries: set[Entry], collections: list[str]) -> None:

@@ -84,7 +84,7 @@ struct Service {
 
 /// The service.
 pub(super) fn router(ledger: Arc<Ledger>, approvals: Arc<Approvals>, gate: Arc<Gate>) -> Router {
-    let shop = include_str!("../../../latchkey/src/up/shop.html")
+    let shop = include_str!("../../../crates/latchkey/src/up/shop.html")
         .replace("<main>", &format!("<main data-checkout=\"{}\">", crate::second_tab::BOOK));
     Router::new()
         .route("/", get(Html(shop)))

@@ -54,7 +54,7 @@ async fn half_a_copy_is_not_served_and_can_be_repeated() {
         let paid = site.pay(CONTINUES, "order", 20).await?;
         site.holds("unknown").await?;
         site.stage.server.end().await?;
-        postgres.run(include_str!("../../../state/src/stores/postgres/schema.sql")).await;
+        postgres.run(include_str!("../../../crates/state/src/stores/postgres/schema.sql")).await;
         // Counts come after the entries.
         let (session, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await?;
         tokio::spawn(connection);

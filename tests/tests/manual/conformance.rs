@@ -9,8 +9,7 @@ const PAGE: &str = include_str!("../../README.md");
 const SITUATIONS: usize = 31;
 
 /// Where tests are.
-const FOLDERS: [&str; 7] =
-    ["core", "state", "plugin", "admin-api", "envoy-files", "latchkey", "tests"];
+const FOLDERS: [&str; 4] = ["crates", "plugin", "admin-api", "tests"];
 
 /// The text of all Rust files, by their names without an extension.
 fn files() -> BTreeMap<String, String> {

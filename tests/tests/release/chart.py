@@ -76,7 +76,7 @@ paths = [it["value"] for it in environment if it["name"].endswith("_FILE")]
 assert sorted(paths) == ["/run/latchkey/secret", "/run/latchkey/token"], paths
 
 # The schema has exactly the server's settings, but not those that the chart sets or the server refuses.
-table = (ROOT / "latchkey/src/config/table.rs").read_text()
+table = (ROOT / "crates/latchkey/src/config/table.rs").read_text()
 known = set(re.findall(r'name: "([a-z0-9_]+)",', table))
 assert len(known) == table.count(" = Row {"), "cannot read all settings of table.rs"
 reserved = {"store", "token_file", "tls_cert_file", "tls_key_file", "sqlite_synchronous"}

@@ -1,6 +1,6 @@
 """Pays at a server as a gateway would, but without Envoy, and without a gateway's memory of the store.
 
-The numbers are those of the fields in core/proto/state.proto.
+The numbers are those of the fields in crates/core/proto/state.proto.
 """
 
 import os

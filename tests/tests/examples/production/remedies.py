@@ -120,7 +120,7 @@ class Api(Shop):
     def all_remedies(self):
         entries = json.loads(self.run("explain --json").stdout)["explanations"]
         usual = {entry["remedy"] for entry in entries if entry["topic"] == "Items of check --production"}
-        source = (ROOT / "latchkey/src/commands/check/production/judgement.rs").read_text()
+        source = (ROOT / "crates/latchkey/src/commands/check/production/judgement.rs").read_text()
         return usual | set(re.findall(r'(?s)\bRemedy\(\s*"(.*?)",?\s*\)', source))
 
 

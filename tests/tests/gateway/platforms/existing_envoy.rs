@@ -12,7 +12,7 @@ const SCRIPT: &str =
 const ROUTES: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/gateway/platforms/existing_envoy/routes.py");
 
-/// Each accepted file starts two Envoys, so all cases run only at full size. `envoy-files/tests/files/` checks what
+/// Each accepted file starts two Envoys, so all cases run only at full size. `crates/envoy-files/tests/files/` checks what
 /// `--into` writes, and these cases show that Envoy agrees.
 const USUAL_CASES: [&str; 12] = [
     "refused/",

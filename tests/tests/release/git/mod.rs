@@ -40,7 +40,7 @@ fn shell(script: &str, folder: &Path) -> Command {
     }
     shell.env("CARGO_TARGET_DIR", Path::new(TEMPORARY).parent().unwrap());
     shell.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
-    // As in `latchkey/build/wasm.rs`.
+    // As in `crates/latchkey/build/wasm.rs`.
     if Path::new("/sys/kernel/mm/transparent_hugepage").exists() {
         shell.env("MALLOC_CONF", "thp:always,metadata_thp:always");
     }

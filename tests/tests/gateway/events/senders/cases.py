@@ -1,6 +1,6 @@
 """Requests in the forms that senders document. The values are made up.
 
-`core/src/config/senders/facts.rs` has the full names of the sources. A function that makes a
+`crates/core/src/config/senders/facts.rs` has the full names of the sources. A function that makes a
 request takes the attempt (0, 1 or 2), and changes what its sender changes in a retry.
 Every signed body has the amount 1200, which `run.py` changes to forge it.
 """

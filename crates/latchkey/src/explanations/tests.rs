@@ -1,0 +1,111 @@
+use super::checklist::{Remedy, Texts};
+use super::*;
+use crate::generated::assert_table;
+
+fn rows(entries: Vec<Entry>) -> impl Iterator<Item = [String; 3]> {
+    entries.into_iter().map(|entry| [format!("`{}`", entry.name), entry.meaning, entry.remedy])
+}
+
+#[test]
+fn explain_knows_each_name_that_the_program_can_print() {
+    let entries: Vec<_> = topics().into_iter().flat_map(|topic| topic.entries).collect();
+    let mut names: Vec<_> = include_str!("../../../../deploy/status-alerts.yaml")
+        .split("- alert: ")
+        .skip(1)
+        .filter_map(|rest| rest.lines().next())
+        .collect();
+    assert!(names.contains(&"LatchkeyUrgentFinding"));
+    names.extend(
+        RequestResult::ALL.into_iter().filter(|result| result.is_error()).map(RequestResult::name),
+    );
+    names.extend(Kind::ALL.map(Kind::slug).into_iter().chain(Code::all().map(Code::name)));
+    names.extend(
+        FindingKind::all().map(FindingKind::name).chain(DoubtKind::all().map(DoubtKind::name)),
+    );
+    names.extend(
+        Lint::ALL
+            .iter()
+            .map(|lint| lint.id())
+            .chain(verdict::FindingKind::all().map(|kind| kind.name())),
+    );
+    let schema: serde_json::Value =
+        serde_json::from_str(include_str!("../../../../docs/filter.schema.json")).unwrap();
+    let mut names: Vec<_> = names.into_iter().map(str::to_owned).collect();
+    for object in [&schema, &schema["$defs"]["Rule"]] {
+        names.extend(object["properties"].as_object().unwrap().keys().cloned());
+    }
+    for name in names {
+        assert!(
+            entries.iter().any(|entry| entry.name == name),
+            "`latchkey explain` does not know {name}"
+        );
+    }
+    for Entry { name, meaning, remedy } in entries {
+        assert!(
+            [meaning, remedy].iter().all(|text| !text.is_empty() && !plain(text).contains("](")),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn the_manual_has_the_same_texts() {
+    let errors = Kind::ALL.map(|kind| {
+        let (statuses, meaning) = errors::gateway_error(kind);
+        let retryable = if kind == Kind::OutcomeUnknown {
+            "depends".to_owned()
+        } else {
+            crate::text::yes_no(kind.retryable())
+        };
+        [format!("`{}`", kind.slug()), statuses.to_owned(), retryable, meaning.to_owned()]
+    });
+    assert_table(
+        "problems.md",
+        "gateway_errors",
+        ["`code`", "status", "retryable", "meaning"],
+        errors,
+    );
+    let errors = Code::all().map(|code| {
+        [
+            format!("`{}`", code.name()),
+            code.status().to_string(),
+            code.title().into(),
+            errors::admin_remedy(code).into(),
+        ]
+    });
+    assert_table("api.md", "Code", ["code", "status", "meaning", "what to do"], errors);
+    let doubts = DoubtKind::all().map(|kind| {
+        let [fact, against, remedy] = doubts::doubt(kind).map(str::to_owned);
+        [format!("`{}`", kind.name()), fact, against, remedy]
+    });
+    assert_table(
+        "doubts.md",
+        "doubts",
+        ["kind", "the fact", "speaks against", "what to do"],
+        doubts,
+    );
+    assert_table(
+        "status.md",
+        "findings",
+        ["`kind`", "when", "what to do"],
+        rows(status_findings()),
+    );
+    assert_table(
+        "check.md",
+        "recording_findings",
+        ["id", "meaning", "what to do"],
+        rows(recording_findings()),
+    );
+    assert!(Item::Shedding.explained().1.starts_with(latchkey_core::config::ADVICE_ON_503));
+}
+
+#[test]
+fn the_manual_has_the_items_of_the_checklist() {
+    let items = Item::value_variants().iter().map(|item| {
+        let Texts { requirement, remedy } = item.texts();
+        // The page says once how to apply a change of the rules.
+        let (Remedy::Steps(remedy) | Remedy::ChangeRules(remedy)) = remedy;
+        [format!("`{}`", item.id()), requirement.to_owned(), remedy.to_owned()]
+    });
+    assert_table("production.md", "checklist", ["id", "what must hold", "otherwise"], items);
+}

@@ -1,0 +1,139 @@
+//! `docs/architecture.md` is the map of the code, and the first comment of each `lib.rs` has a table of the
+//! crate's layers. These tests keep both in step with the code.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use latchkey_state::Collection;
+
+const MAP: &str = include_str!("../../../docs/architecture.md");
+
+/// The source folders whose `lib.rs` has a table of layers.
+const SOURCES: [&str; 7] = [
+    "crates/recordings/src",
+    "crates/core/src",
+    "plugin/src",
+    "crates/state/src",
+    "admin-api/src",
+    "crates/latchkey/src",
+    "crates/envoy-files/src",
+];
+
+/// The other source folders.
+const OTHER_SOURCES: [&str; 3] = ["crates/api-types/src", "dashboard/src", "tests/src"];
+
+/// A reader can still take in a folder of this size at a glance.
+const ENTRIES_MAX: usize = 22;
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+fn entries(folder: &Path) -> Vec<PathBuf> {
+    fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
+/// `path` itself, and all files and folders in it.
+fn everything_in(path: &Path) -> Vec<PathBuf> {
+    let mut found = vec![path.to_owned()];
+    if path.is_dir() {
+        found.extend(entries(path).iter().flat_map(|entry| everything_in(entry)));
+    }
+    found
+}
+
+/// All source files and their folders.
+fn source_paths() -> Vec<PathBuf> {
+    let sources = SOURCES.into_iter().chain(OTHER_SOURCES);
+    sources.flat_map(|source| everything_in(&root().join(source))).collect()
+}
+
+/// The row of each module in the table of layers of `source`.
+fn rows(source: &str) -> BTreeMap<String, usize> {
+    let text = fs::read_to_string(root().join(source).join("lib.rs")).unwrap();
+    let from_heading = text.lines().skip_while(|line| !line.starts_with("//! | modules |"));
+    let table = from_heading.take_while(|line| line.starts_with("//! |"));
+    let mut rows = BTreeMap::new();
+    for (row, line) in table.skip(2).enumerate() {
+        let first_cell = line.split('|').nth(1).unwrap();
+        for name in first_cell.split('`').skip(1).step_by(2) {
+            rows.insert(name.to_owned(), row);
+        }
+    }
+    assert!(!rows.is_empty(), "{source}/lib.rs has no table of layers");
+    rows
+}
+
+/// The names after `crate::` in the code of `module`, without its tests.
+fn imports(module: &Path) -> BTreeSet<String> {
+    let mut imports = BTreeSet::new();
+    for file in everything_in(module) {
+        let inner_path = file.strip_prefix(module).unwrap().with_extension("");
+        let is_test = inner_path.iter().any(|part| part == "tests");
+        if is_test || file.extension().is_none_or(|extension| extension != "rs") {
+            continue;
+        }
+        let text = fs::read_to_string(&file).unwrap();
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        for line in code.lines().filter(|line| !line.trim_start().starts_with("//")) {
+            for path in line.split("crate::").skip(1) {
+                let name = path.split(|it: char| !it.is_alphanumeric() && it != '_').next();
+                imports.insert(name.unwrap().to_owned());
+            }
+        }
+    }
+    imports
+}
+
+#[test]
+fn the_map_and_the_layers_name_each_folder_and_nothing_that_is_gone() {
+    for source in SOURCES {
+        let (folder, rows) = (root().join(source), rows(source));
+        for entry in entries(&folder) {
+            let name = entry.file_name().unwrap().to_str().unwrap();
+            if entry.is_dir() && name != "tests" {
+                let path = format!("{source}/{name}/");
+                assert!(MAP.contains(&path), "the map lacks {path}");
+                assert!(rows.contains_key(name), "the layers in {source}/lib.rs lack `{name}`");
+            }
+        }
+        for name in rows.keys() {
+            let exists = folder.join(name).is_dir() || folder.join(format!("{name}.rs")).exists();
+            assert!(exists, "{source}/lib.rs names `{name}`, which does not exist");
+        }
+    }
+}
+
+#[test]
+fn no_module_imports_from_a_higher_layer() {
+    for source in SOURCES {
+        let rows = rows(source);
+        for module in entries(&root().join(source)) {
+            let name = module.file_stem().unwrap().to_str().unwrap();
+            let Some(own_row) = rows.get(name) else { continue };
+            for import in imports(&module) {
+                let is_higher = rows.get(&import).is_some_and(|row| row > own_row);
+                assert!(!is_higher, "{source}/{name} imports `{import}`, which is higher");
+            }
+        }
+    }
+}
+
+#[test]
+fn no_source_folder_is_crowded() {
+    for folder in source_paths().iter().filter(|path| path.is_dir()) {
+        let count = entries(folder).len();
+        assert!(count <= ENTRIES_MAX, "{folder:?} has {count} entries. Group some of them");
+    }
+}
+
+#[test]
+fn the_readme_of_state_has_a_row_for_each_collection() {
+    let section = include_str!("../../state/README.md");
+    let first_cells: String = section.lines().filter_map(|line| line.split('|').nth(1)).collect();
+    for collection in Collection::ALL {
+        let name = format!("`{}`", collection.name());
+        assert!(first_cells.contains(&name), "crates/state/README.md lacks the collection {name}");
+    }
+}
