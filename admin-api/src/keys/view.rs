@@ -194,7 +194,7 @@ impl<'a> View<'a> {
             is_order: record.is_order(),
             is_earlier_try: false,
             label: subject.label.clone(),
-            upstream_key: if subject.is_session { "" } else { record.upstream_key() }.to_owned(),
+            upstream_key: if subject.is_session() { "" } else { record.upstream_key() }.to_owned(),
             sent_keys: record.sent_keys().into_iter().map(sent_key).collect(),
             frees_itself_at_us: record.has_unseen_end(now).then(|| record.session_ends_at().0),
             request: subject.request.clone(),
@@ -225,7 +225,7 @@ impl<'a> View<'a> {
             last_status: record.last_status(),
             created_at_us: record.created_at.0,
             changed_at_us: record.changed_at.0,
-            expires_at_us: if record.subject.is_session {
+            expires_at_us: if record.subject.is_session() {
                 record.session_ends_at().0
             } else {
                 record.expires_at().0

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Ticket};
 use latchkey_core::record::order::OrderDigest;
-use latchkey_core::record::{ExecutionId, OnAmbiguous, Outcome, Response, Sealed};
+use latchkey_core::record::{ExecutionId, OnAmbiguous, Outcome, Response, Sealed, SubjectKind};
 use latchkey_core::seal::Lock;
 use serde_json::{Value, json};
 
@@ -32,7 +32,7 @@ impl Order {
         let subject = &mut claim.subject;
         (subject.key, subject.label) = (key.to_owned(), "1001".to_owned());
         subject.request_id = format!("request-{}", self.executions.get());
-        subject.order = Some(OrderDigest::new(None, &[b"1001".to_vec()]));
+        subject.kind = SubjectKind::order(OrderDigest::new(None, &[b"1001".to_vec()]));
         let name = Identity::of_key(subject).unwrap_or_else(|| Identity::of(subject));
         claim.candidates[0].derived_key = secret().derived_key(&name);
         claim

@@ -357,7 +357,6 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             scope: None,
             host: String::new(),
             label: format!("label-of-{name}"),
-            order: None,
             ..Subject::default()
         },
         gateway: "gateway-1".to_owned(),

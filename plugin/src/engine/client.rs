@@ -16,6 +16,7 @@ use super::Command;
 use super::admission::OVERLOAD_WAIT_MAX_US;
 use super::admission::delay::Delay;
 use super::execution::{Execution, FreshResponse, NO_DEADLINE, Report, Stage};
+use super::policy::Policy;
 use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
 
@@ -87,8 +88,7 @@ impl Execution {
 
         match self.stage {
             Stage::Claiming { give_up_us, .. } if now_us >= give_up_us => {
-                // A session's request gets no extra time, because it never waits for overload.
-                let cannot_wait_longer = self.claim.subject.is_session
+                let cannot_wait_longer = !self.policy().may_queue
                     || now_us.saturating_sub(self.arrived_us) >= OVERLOAD_WAIT_MAX_US;
                 let has_server_had_its_time = now_us.saturating_sub(delay_us) >= give_up_us;
                 if !has_server_had_its_time && !cannot_wait_longer {
@@ -159,7 +159,7 @@ impl Execution {
         // If a refusal, such as a decline, never reaches the store, a retry may still run the
         // request. So tell the client that the outcome is unknown. (A receipt is a response that
         // may mean success.)
-        let is_refusal = !self.response.may_be_receipt() && !self.claim.subject.is_session;
+        let is_refusal = !self.response.may_be_receipt() && Policy::of(&self.claim).has_retries;
         let is_final = matches!(report, Report::Complete(_));
         let unstored_hint =
             if unstored && is_final && is_refusal { Some(Hint::UNSTORED_FAILURE) } else { None };

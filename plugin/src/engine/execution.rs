@@ -24,6 +24,7 @@ use latchkey_core::request::redirect::Delivery;
 
 use super::lease::Lease;
 use super::memory::Ledger;
+use super::policy::Policy;
 use crate::request::{Digests, Guarded, Send, add_deliveries, header_bytes};
 use crate::responses::{HttpResponse, ResponseFacts};
 
@@ -205,6 +206,8 @@ pub(super) struct Request {
 pub(super) enum Report {
     /// The upstream gave a final response, which retries get as a replay.
     Complete(Outcome),
+    /// The upstream gave a final response to a session's request, and its body cannot be stored.
+    Unstored { status: u16 },
     /// There is no final response. `kind` says whether the request may have had an effect.
     Fail { kind: FailKind, status: Option<u16>, retry_after_us: u64, has_timed_out: bool },
 }
@@ -302,7 +305,9 @@ impl Report {
             Self::Complete(Outcome::Response(response)) => {
                 header_bytes(&response.headers).saturating_add(response.body.len())
             }
-            Self::Complete(Outcome::Tombstone { .. }) | Self::Fail { .. } => 0,
+            Self::Complete(Outcome::Tombstone { .. })
+            | Self::Unstored { .. }
+            | Self::Fail { .. } => 0,
         }
     }
 }
@@ -432,11 +437,14 @@ impl Execution {
         }
     }
 
-    /// Whether nothing has gone to the server yet, and the request may wait for that. A session's
-    /// request may not: see `admission`.
+    pub(super) const fn policy(&self) -> Policy {
+        Policy::of(&self.claim)
+    }
+
+    /// Whether nothing has gone to the server yet, and the request may wait for that.
     pub(super) const fn waits_for_first_call(&self) -> bool {
         let has_sent_nothing = self.void_us == 0;
-        has_sent_nothing && !self.claim.subject.is_session
+        has_sent_nothing && self.policy().may_queue
     }
 
     /// Whether a call with the claim has failed or has outlasted its timeout, or a grant has come

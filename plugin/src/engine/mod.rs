@@ -31,6 +31,8 @@
 //!    to 4.
 //! 6. `client` answers the client.
 //!
+//! `policy` says where these steps differ for a key, an order and a session.
+//!
 //! The record's invariants need these rules:
 //!
 //! * An execution has one operation in flight at a time. It resends the operation only when the
@@ -55,6 +57,7 @@ mod listening;
 mod log;
 mod memory;
 mod operation;
+mod policy;
 mod replies;
 mod report;
 mod send;

@@ -6,8 +6,8 @@
 //! is a customer's login under `one_at_a_time`, which takes the place of a key.
 
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Timing};
-use latchkey_core::record::{Outcome, Subject};
+use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing, Unstored};
+use latchkey_core::record::{Outcome, Subject, SubjectKind};
 use latchkey_core::seal::Lock;
 
 use super::STATE_TRIES;
@@ -49,10 +49,7 @@ impl Execution {
     /// encrypted.
     pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         match need {
-            Need::Claim if self.claim.subject.is_session => {
-                Some(FilterEvent::Claim(self.claim_in_session(secrets, now_us)))
-            }
-            Need::Claim => Some(FilterEvent::Claim(self.claim.clone())),
+            Need::Claim => Some(FilterEvent::Claim(self.claim_at(secrets, now_us))),
             Need::Renew => self.ticket().cloned().map(FilterEvent::Renew),
             Need::Report => self.report_event(secrets, now_us),
             // To withdraw a claim, report that nothing was sent: no status, and no `Retry-After`.
@@ -61,11 +58,14 @@ impl Execution {
         }
     }
 
-    fn claim_in_session(&self, secrets: &[Secret], now_us: u64) -> Claim {
-        let age_us = now_us.saturating_sub(self.arrived_us);
-        let mut claim = Claim { age_us, ..self.claim.clone() };
+    fn claim_at(&self, secrets: &[Secret], now_us: u64) -> Claim {
+        let mut claim = self.claim.clone();
+        if !self.policy().tracks_cookies {
+            return claim;
+        }
 
         // A response may have changed the request's cookies meanwhile, and the server checks that.
+        claim.age_us = now_us.saturating_sub(self.arrived_us);
         if claim.is_late()
             && let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } = &self.stage
         {
@@ -77,8 +77,7 @@ impl Execution {
     /// Tells the server which cookies a session's response has changed, so that it can recognise a
     /// later request that was sent with the old ones.
     fn add_set_cookies(&self, subject: &mut Subject) {
-        if !self.response.set_cookies.is_empty() {
-            let session = subject.session.get_or_insert_default();
+        if let SubjectKind::Session(session) = &mut subject.kind {
             session.set_cookies.clone_from(&self.response.set_cookies);
         }
     }
@@ -87,15 +86,10 @@ impl Execution {
         let Stage::Reporting { report, .. } = &self.stage else { return None };
         match report {
             Report::Complete(outcome) => self.complete_event(outcome, secrets),
+            Report::Unstored { status } => self.unstored_event(*status),
             Report::Fail { kind, status, retry_after_us, has_timed_out } => {
                 let timing = self.failure_timing(*has_timed_out, now_us);
-                let mut fail = self.fail(*kind, *status, *retry_after_us);
-                // If a session's response was final but its body could not be stored, a double
-                // click can get no replay. So it is reported as the failure `SendAgain`, which
-                // sessions use for nothing else.
-                if fail.subject.is_session && *kind == FailKind::SendAgain {
-                    self.add_unstored_response(&mut fail.subject);
-                }
+                let fail = self.fail(*kind, *status, *retry_after_us);
                 Some(FilterEvent::Fail(Fail { timing, ..fail }))
             }
         }
@@ -109,19 +103,24 @@ impl Execution {
         if has_timed_out && timing == Timing::InTime { Timing::HungUp } else { timing }
     }
 
-    /// Tells the server what a session's response really meant, and which cookies it has changed.
-    fn add_unstored_response(&self, subject: &mut Subject) {
-        let session = subject.session.get_or_insert_default();
-        session.unstored = Some(self.response.kind);
-        self.add_set_cookies(subject);
+    fn unstored_event(&self, status: u16) -> Option<FilterEvent> {
+        let Ticket { execution, fence, subject, .. } = self.final_ticket()?;
+        let kind = self.response.kind;
+        Some(FilterEvent::Unstored(Unstored { execution, fence, status, kind, subject }))
+    }
+
+    /// The ticket, with what the final response adds to its subject.
+    fn final_ticket(&self) -> Option<Ticket> {
+        let mut ticket = self.ticket()?.clone();
+        self.add_set_cookies(&mut ticket.subject);
+        ticket.subject.is_resent = self.response.is_resent;
+        Some(ticket)
     }
 
     /// The report of a final response. The `outcome` is encrypted (sealed), so that only the same
     /// key and request can open it. What the server has to know is attached unencrypted.
     fn complete_event(&self, outcome: &Outcome, secrets: &[Secret]) -> Option<FilterEvent> {
-        let mut ticket = self.ticket()?.clone();
-        self.add_set_cookies(&mut ticket.subject);
-        ticket.subject.is_resent = self.response.is_resent;
+        let ticket = self.final_ticket()?;
 
         let lock = Lock {
             identity: &self.identity,

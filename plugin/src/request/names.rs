@@ -20,8 +20,8 @@ use latchkey_core::http::problem::Problem;
 use latchkey_core::http::syntax::is_plain_host;
 use latchkey_core::key::KeyError;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::Subject;
 use latchkey_core::record::order::OrderDigest;
+use latchkey_core::record::{Subject, SubjectKind};
 use latchkey_core::request::find_key::{self, Found, Order, OrderError, Spelling};
 use latchkey_core::wire::PREVIOUS_MAX;
 
@@ -320,9 +320,13 @@ impl<'r> NameFinder<'_, 'r> {
         let scope = key.and_then(|found| {
             found.scope(plan.scope(naming.key_rule.scope, naming.query_exclude).as_deref())
         });
-        let session = match key {
-            Some(session) if rule.key.is_session => request.session_request(rule, session, secrets),
-            Some(_) | None => None,
+        let kind = match naming.orders.own {
+            Some(digest) => SubjectKind::Order { digest, lower_case: naming.orders.lower_case },
+            None if rule.key.is_session => {
+                let session = key.map(|session| request.session_request(rule, session, secrets));
+                SubjectKind::Session(session.unwrap_or_default())
+            }
+            None => SubjectKind::Key,
         };
         // `statuses` is the rule's `outcomes` setting, which says what responses mean. The record
         // keeps a copy, and the service's host names if a condition compares redirects with them.
@@ -330,6 +334,7 @@ impl<'r> NameFinder<'_, 'r> {
         let needs_hosts = rule.statuses.needs_hosts();
 
         Subject {
+            kind,
             namespace: naming.namespace.to_owned(),
             rule: rule.name.clone(),
             key: key_text.to_owned(),
@@ -340,16 +345,12 @@ impl<'r> NameFinder<'_, 'r> {
             request_id: description::request_id(rule, &plan.headers),
             label: label.to_owned(),
             client: client.to_owned(),
-            order: naming.orders.own,
-            lower_case_order: naming.orders.lower_case.map(Box::new),
-            is_session: rule.key.is_session,
             mask: masks::of_subject(rule, naming.client_rule, client, key_text, secrets),
             outcomes: has_outcomes.then(|| rule.statuses.json.as_str().into()),
             key_header: description::key_header(rule, &plan.headers, request.body),
             compares_credential: rule.has_credential_in_fingerprint(client),
             is_resent: false,
             own_hosts: needs_hosts.then(|| description::own_hosts(rule, &plan.headers)),
-            session,
         }
     }
 }

@@ -318,8 +318,7 @@ mod tests {
         let Decision::Observe(plan) = decision else { panic!("not observed: {decision:?}") };
         let secrets = [Secret::new("1".to_owned(), b"secret")];
         let watched = plan.observe(&config, &secrets, ExecutionId([1; 16]), "", body).unwrap();
-        let order =
-            watched.claim.map(|claim| claim.subject).filter(|subject| subject.order.is_some());
+        let order = watched.claim.map(|claim| claim.subject).filter(|subject| subject.is_order());
         (watched.observation, order)
     }
 

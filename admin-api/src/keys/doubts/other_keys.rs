@@ -345,7 +345,7 @@ impl Gatherer<'_> {
             is_same_namespace: other.subject.namespace == own.namespace,
             is_same_client: other.subject.has_client_of(own),
             is_same_rule: other.subject.rule == own.rule,
-            is_order: other.subject.order.is_some(),
+            is_order: other.subject.is_order(),
             is_other_step: are_two_steps(&own.request, &other.subject.request),
             standing: other.standing,
             at: other.since,

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use latchkey_api::keys::KeySummary;
 use latchkey_api::statistics::By;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::Subject;
 use latchkey_core::record::order::OrderDigest;
+use latchkey_core::record::{Subject, SubjectKind};
 
 use super::terms::{Filter, SearchTerms};
 use crate::Admin;
@@ -102,7 +102,8 @@ fn guesses(terms: &SearchTerms<'_>, owners: &[Subject], rules: &BTreeSet<&str>) 
     let mut room = TRIED_MAX;
     for (label, order) in orders_named(terms.text, rules) {
         for owner in owners.iter().take(room) {
-            subjects.push(Subject { label: label.clone(), order: Some(order), ..owner.clone() });
+            let kind = SubjectKind::order(order);
+            subjects.push(Subject { kind, label: label.clone(), ..owner.clone() });
         }
         room = room.saturating_sub(owners.len());
     }

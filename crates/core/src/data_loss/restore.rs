@@ -28,7 +28,7 @@ fn ran_after_receipt(backup: &Record, present: &Record) -> bool {
     let State::Completed { outcome, by: CompletedBy::Execution(_) } = backup.own_state() else {
         return false;
     };
-    let is_retry = follows(present, backup) && !present.subject.is_session;
+    let is_retry = follows(present, backup) && !present.subject.is_session();
     outcome.may_be_receipt() && is_retry && !did_nothing(present)
 }
 
@@ -102,7 +102,7 @@ fn knows_more(backup: &Record, present: &Record) -> bool {
 /// overlooked.
 #[must_use]
 pub fn replaces(backup: &Record, present: &Record) -> bool {
-    if present.subject.is_session && follows(present, backup) {
+    if present.subject.is_session() && follows(present, backup) {
         return false;
     }
 

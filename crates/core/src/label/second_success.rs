@@ -4,7 +4,7 @@
 use super::{LabelledKey, Standing};
 use crate::key::identity::Identity;
 use crate::record::order::{OrderDigest, is_uuid};
-use crate::record::{Record, Subject};
+use crate::record::{Record, Subject, SubjectKind};
 use crate::time::StoreTime;
 use crate::transition::duplicates::Finding;
 
@@ -115,7 +115,8 @@ fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
 
 /// The digest of the order's id, with any UUID in it in lower case.
 fn order_in_lower_case(subject: &Subject) -> Option<OrderDigest> {
-    subject.lower_case_order.as_deref().copied().or(subject.order)
+    let SubjectKind::Order { digest, lower_case } = subject.kind else { return None };
+    Some(lower_case.unwrap_or(digest))
 }
 
 /// Whether `request` continues what `first` has begun, as `POST /payments/7/capture` follows

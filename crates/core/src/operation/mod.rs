@@ -17,6 +17,7 @@ use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::key::identity::Identity;
 use crate::record::execution::{ExecutionId, Fence};
+use crate::record::final_kind::FinalKind;
 use crate::record::outcome::Sealed;
 use crate::record::subject::Subject;
 use crate::record::terms::Terms;
@@ -69,6 +70,8 @@ pub enum FilterEvent {
     },
     /// Reports that the execution has ended without a final outcome.
     Fail(Fail),
+    /// Reports the final response to a session's request, which could not be stored.
+    Unstored(Unstored),
 }
 
 /// A gateway's request for the exclusive right to run a key's request.
@@ -146,7 +149,7 @@ impl Claim {
     #[must_use]
     pub fn may_omit_fingerprints(&self) -> bool {
         !self.subject.key.is_empty()
-            && !self.subject.is_session
+            && !self.subject.is_session()
             && !self.terms.allows_forged_events()
     }
 
@@ -281,6 +284,22 @@ impl Fail {
     }
 }
 
+/// The final response to a session's request, if its body could not be stored. A double click
+/// then gets no replay, and counts like any other request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unstored {
+    /// The execution's id.
+    pub execution: ExecutionId,
+    /// The execution's fencing token.
+    pub fence: Fence,
+    /// The response's status.
+    pub status: u16,
+    /// What the response means.
+    pub kind: FinalKind,
+    /// The session, with the cookies that the response has changed.
+    pub subject: Subject,
+}
+
 /// An execution that times out reports twice: first the timeout, and then the upstream's late
 /// answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -302,17 +321,8 @@ pub enum Timing {
 impl Event {
     /// The fence of the attempt that this reports, if Envoy has sent that attempt more than once.
     pub(crate) const fn resent_attempt(&self) -> Option<Fence> {
-        match self {
-            Self::Filter { event: FilterEvent::Complete { ticket, .. }, .. }
-                if ticket.subject.is_resent =>
-            {
-                Some(ticket.fence)
-            }
-            Self::Filter { event: FilterEvent::Fail(fail), .. } if fail.subject.is_resent => {
-                fail.fence
-            }
-            Self::Filter { .. } | Self::Operator { .. } => None,
-        }
+        let Self::Filter { event, .. } = self else { return None };
+        if event.subject().is_resent { event.reported_fence() } else { None }
     }
 }
 
@@ -324,7 +334,31 @@ impl FilterEvent {
             Self::Claim(claim) => claim.apply_masks(),
             Self::Renew(Ticket { subject, .. })
             | Self::Complete { ticket: Ticket { subject, .. }, .. }
-            | Self::Fail(Fail { subject, .. }) => subject.apply_mask(),
+            | Self::Fail(Fail { subject, .. })
+            | Self::Unstored(Unstored { subject, .. }) => subject.apply_mask(),
+        }
+    }
+
+    /// The execution that sends the operation.
+    #[must_use]
+    pub const fn execution(&self) -> ExecutionId {
+        match self {
+            Self::Claim(Claim { execution, .. })
+            | Self::Renew(Ticket { execution, .. })
+            | Self::Complete { ticket: Ticket { execution, .. }, .. }
+            | Self::Fail(Fail { execution, .. })
+            | Self::Unstored(Unstored { execution, .. }) => *execution,
+        }
+    }
+
+    /// The fencing token of the attempt whose end this reports. `None` for a claim, a renewal, or
+    /// the withdrawal of a claim that was never answered.
+    pub(crate) const fn reported_fence(&self) -> Option<Fence> {
+        match self {
+            Self::Claim(_) | Self::Renew(_) => None,
+            Self::Complete { ticket: Ticket { fence, .. }, .. }
+            | Self::Unstored(Unstored { fence, .. }) => Some(*fence),
+            Self::Fail(fail) => fail.fence,
         }
     }
 
@@ -335,7 +369,8 @@ impl FilterEvent {
             Self::Claim(Claim { subject, .. })
             | Self::Renew(Ticket { subject, .. })
             | Self::Complete { ticket: Ticket { subject, .. }, .. }
-            | Self::Fail(Fail { subject, .. }) => subject,
+            | Self::Fail(Fail { subject, .. })
+            | Self::Unstored(Unstored { subject, .. }) => subject,
         }
     }
 }

@@ -154,7 +154,7 @@ impl AskedRules {
     #[must_use]
     pub fn for_key(&self, subject: &Subject) -> Option<&AskedRule> {
         let asked = self.find(&subject.namespace, &subject.rule)?;
-        (asked.lookup.is_none() || !subject.is_session).then_some(asked)
+        (asked.lookup.is_none() || !subject.is_session()).then_some(asked)
     }
 
     /// Whether unknown outcomes under `rule` in `namespace` are resolved by asking the service.

@@ -119,7 +119,7 @@ impl Record {
     /// has none.
     #[must_use]
     pub fn sent_keys(&self) -> Vec<(&str, &str)> {
-        if self.subject.is_session {
+        if self.subject.is_session() {
             return Vec::new();
         }
 

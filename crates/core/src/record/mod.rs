@@ -163,16 +163,6 @@ pub enum State {
 }
 
 impl Record {
-    /// Whether this is the record of a key, an order or a session.
-    #[must_use]
-    pub const fn kind(&self) -> SubjectKind {
-        match (self.is_order(), self.subject.is_session) {
-            (true, _) => SubjectKind::Order,
-            (false, true) => SubjectKind::Session,
-            (false, false) => SubjectKind::Key,
-        }
-    }
-
     /// When the current lease ends. `None` without a lease.
     ///
     /// `resumed_at` is the end of the store's last outage, or 0. After an outage, the owner has one
@@ -181,7 +171,7 @@ impl Record {
     #[must_use]
     pub fn lease_until(&self, resumed_at: StoreTime) -> Option<StoreTime> {
         match &self.state {
-            State::InProgress { .. } if self.subject.is_session => {
+            State::InProgress { .. } if self.subject.is_session() => {
                 // The session includes its last µs, and a lease does not include its end.
                 Some(self.session_ends_at().plus(1))
             }
@@ -196,7 +186,7 @@ impl Record {
     #[must_use]
     pub fn lease_left_us(&self, now: StoreTime) -> u64 {
         if let State::InProgress { lease_until, .. } = self.state
-            && self.subject.is_session
+            && self.subject.is_session()
         {
             return lease_until.since(now);
         }

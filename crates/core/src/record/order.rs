@@ -55,7 +55,9 @@ pub struct Try {
 impl Try {
     /// The order-specific fields of a new record. `None` unless `subject` names an order.
     pub(crate) fn new(subject: &Subject) -> Option<Box<Self>> {
-        subject.order.map(|_| Box::new(Self { key: Identity::of_key(subject), ..Self::default() }))
+        subject
+            .is_order()
+            .then(|| Box::new(Self { key: Identity::of_key(subject), ..Self::default() }))
     }
 }
 
@@ -64,7 +66,7 @@ impl Identity {
     /// key.
     #[must_use]
     pub fn of(subject: &Subject) -> Self {
-        let Some(OrderDigest(order)) = &subject.order else { return Self::of_plain_key(subject) };
+        let Some(OrderDigest(order)) = &subject.order() else { return Self::of_plain_key(subject) };
 
         // If the client's name is a credential, the subject may have only its digest. `unmasked`
         // then swaps the result for the identity of the real name.
@@ -92,7 +94,7 @@ impl Identity {
         let parts = [namespace, client, key].map(|part| part.as_bytes());
         // Hash the text `session` as a login session's scope. It cannot equal a key's scope, a
         // digest of 32 bytes.
-        let scope = if subject.is_session {
+        let scope = if subject.is_session() {
             Some(&b"session"[..])
         } else {
             scope.as_ref().map(<[u8; 32]>::as_slice)
@@ -106,7 +108,7 @@ impl Subject {
     /// its success is replayed to other keys too.
     #[must_use]
     pub fn lock_key(&self) -> &str {
-        if self.order.is_some() { "" } else { &self.key }
+        if self.is_order() { "" } else { &self.key }
     }
 }
 

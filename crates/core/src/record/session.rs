@@ -8,7 +8,7 @@
 
 use super::attempts::SERVICE_WORKS_US;
 pub use super::subject::{CookieDigest, SessionRequest};
-use super::{ExecutionId, Fence, Record, Sealed, State, Subject};
+use super::{ExecutionId, Fence, Record, Sealed, State, Subject, SubjectKind};
 use crate::fingerprint::Candidate;
 use crate::time::{HOUR_US, MINUTE_US, StoreTime};
 
@@ -124,7 +124,7 @@ impl Ended {
 }
 
 impl Subject {
-    /// [`Self::session`], or its defaults.
+    /// What the gateway says about a session's request. A key or an order has the defaults.
     #[must_use]
     pub fn session_request(&self) -> &SessionRequest {
         static PLAIN: SessionRequest = SessionRequest {
@@ -132,11 +132,13 @@ impl Subject {
             guest: Vec::new(),
             cookies: Vec::new(),
             set_cookies: Vec::new(),
-            unstored: None,
             stranger_keys_max: None,
             names_success: false,
         };
-        self.session.as_deref().unwrap_or(&PLAIN)
+        match &self.kind {
+            SubjectKind::Session(request) => request,
+            SubjectKind::Key | SubjectKind::Order { .. } => &PLAIN,
+        }
     }
 
     /// Whether the request's rule has `cooldown_s`.
@@ -172,7 +174,7 @@ impl Record {
     pub fn has_unseen_end(&self, now: StoreTime) -> bool {
         let State::InProgress { lease_until, .. } = self.state else { return false };
         // Either the gateway is lost, or it has reported that no response came.
-        self.subject.is_session
+        self.subject.is_session()
             && (lease_until <= now || self.ended().iter().any(|ended| ended.fence == self.fence))
     }
 
@@ -193,6 +195,6 @@ impl Record {
     /// Operators do not see it.
     #[must_use]
     pub fn is_past_session(&self, now: StoreTime) -> bool {
-        self.subject.is_session && now > self.session_ends_at()
+        self.subject.is_session() && now > self.session_ends_at()
     }
 }

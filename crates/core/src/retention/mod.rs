@@ -40,7 +40,7 @@ impl Record {
 
     /// When this one *try* expires: a plain key, or a key that has tried to pay an order.
     fn try_expires_at(&self) -> StoreTime {
-        if self.subject.is_session {
+        if self.subject.is_session() {
             return self.session_expires_at();
         }
         // An unauthenticated request that did nothing expires early.
@@ -87,7 +87,7 @@ impl Record {
     /// The expiry of such a key is counted and reported.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
-        if self.is_only_observed() || self.subject.is_session {
+        if self.is_only_observed() || self.subject.is_session() {
             return false;
         }
         // Do not report this unauthenticated key's expiry, or anyone could fill the audit log with

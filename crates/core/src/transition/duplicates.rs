@@ -114,7 +114,7 @@ impl Finding {
         if let Some(fence) = event.resent_attempt() {
             return Some(Self { cause: Cause::Resent, fence, at: StoreTime(fence.0).min(now) });
         }
-        if record.subject.is_session {
+        if record.subject.is_session() {
             // `session::Entry` finds the other duplicates of a session.
             return None;
         }
@@ -242,7 +242,7 @@ impl Finding {
     /// makes the service fail, and its retry.
     #[must_use]
     pub fn daily_limit(&self, record: &Record) -> Option<u32> {
-        if record.subject.is_session {
+        if record.subject.is_session() {
             // Anybody can make up a session.
             let keys_max =
                 record.subject.session_request().stranger_keys_max.unwrap_or(KEYS_MAX_DEFAULT);

@@ -131,8 +131,8 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
 
     let mut step = match subject_kind(record.as_ref(), event) {
         SubjectKind::Key => apply_to_key(record, event, env),
-        SubjectKind::Order => order::apply(record, event, env),
-        SubjectKind::Session => session::apply(record, event, env),
+        SubjectKind::Order { .. } => order::apply(record, event, env),
+        SubjectKind::Session(_) => session::apply(record, event, env),
     };
 
     if !step.changed || step.record.is_none() {
@@ -154,11 +154,11 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
 }
 
 /// A stored record says what it is. Without one, the event does.
-fn subject_kind(record: Option<&Record>, event: &Event) -> SubjectKind {
+fn subject_kind<'a>(record: Option<&'a Record>, event: &'a Event) -> &'a SubjectKind {
     match (record, event) {
-        (Some(record), _) => record.kind(),
-        (None, Event::Filter { event, .. }) => event.subject().kind(),
-        (None, Event::Operator { .. }) => SubjectKind::Key,
+        (Some(record), _) => &record.subject.kind,
+        (None, Event::Filter { event, .. }) => &event.subject().kind,
+        (None, Event::Operator { .. }) => &SubjectKind::Key,
     }
 }
 
@@ -173,6 +173,8 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
         FilterEvent::Renew(ticket) => report::renew(record, ticket, env),
         FilterEvent::Complete { ticket, outcome } => report::complete(record, ticket, outcome, env),
         FilterEvent::Fail(fail) => report::fail(record, fail, env),
+        // Only a session has this report. A key's record stores at least the status.
+        FilterEvent::Unstored(_) => Step::unchanged(record, Reply::Gone),
     }
 }
 
@@ -182,20 +184,18 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
 #[must_use]
 pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
     let record = step.record.as_ref()?;
-    if record.subject.is_session {
-        return None;
-    }
 
-    match (&step.reply, event) {
-        (Reply::NotClaimed(verdict) | Reply::Fenced(verdict), Event::Filter { event, .. })
-            if record.is_order() =>
-        {
-            order::standing_for(record, event, verdict)
-        }
-        (Reply::NotClaimed(_) | Reply::Fenced(_) | Reply::NeedsRetryToken(_), _) => {
+    match (&record.subject.kind, &step.reply, event) {
+        (SubjectKind::Session(_), ..) => None,
+        (
+            SubjectKind::Order { .. },
+            Reply::NotClaimed(verdict) | Reply::Fenced(verdict),
+            Event::Filter { event, .. },
+        ) => order::standing_for(record, event, verdict),
+        (_, Reply::NotClaimed(_) | Reply::Fenced(_) | Reply::NeedsRetryToken(_), _) => {
             Some(KeyStanding::of(record))
         }
-        (Reply::Reported, Event::Filter { event: FilterEvent::Fail(fail), .. }) => {
+        (_, Reply::Reported, Event::Filter { event: FilterEvent::Fail(fail), .. }) => {
             standing_after_failure(record, fail)
         }
         _ => None,

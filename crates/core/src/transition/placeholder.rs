@@ -32,7 +32,7 @@ pub fn apply_to_placeholder(placeholder: &Placeholder, event: &Event, env: &Env)
             let step = apply(placeholder.record_for(claim, env.now), event, env);
             // Store the order's record in any case: operators must be able to find an order
             // that has stopped a request.
-            Step { changed: step.changed || claim.subject.order.is_some(), ..step }
+            Step { changed: step.changed || claim.subject.is_order(), ..step }
         }
     }
 }

@@ -14,10 +14,13 @@ use super::record_parts::{
     decode_candidate, decode_fingerprint, decode_subject, decode_terms_in_bounds, encode_candidate,
     encode_fingerprint, encode_subject, encode_terms,
 };
+use super::session::{decode_unstored_kind, encode_session};
 use super::{CANDIDATES_MAX, PREVIOUS_MAX, PROTOCOL, WireError, state_v1 as wire};
 use crate::bounds::{CLAIM_CANDIDATES_MAX, LISTEN_MAX_MS, RETRY_AFTER_MAX_S};
 use crate::key::identity::Identity;
-use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Operation, Ticket, Timing};
+use crate::operation::{
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, Ticket, Timing, Unstored,
+};
 use crate::time::StoreTime;
 
 /// The first version of the protocol with cooldowns.
@@ -42,6 +45,7 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
             })
         }
         FilterEvent::Fail(fail) => wire::operation::Kind::Fail(encode_fail(fail)),
+        FilterEvent::Unstored(response) => wire::operation::Kind::Fail(encode_unstored(response)),
     };
     let message =
         wire::Operation { void_after_us: void_after.0, kind: Some(kind), ..Default::default() };
@@ -75,7 +79,7 @@ pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
             let outcome = complete.outcome.ok_or(WireError::Missing("outcome"))?;
             FilterEvent::Complete { ticket, outcome: decode_sealed(outcome)? }
         }
-        wire::operation::Kind::Fail(fail) => FilterEvent::Fail(decode_fail(fail)?),
+        wire::operation::Kind::Fail(fail) => decode_fail_or_unstored(fail)?,
     };
 
     let void_after = StoreTime(message.void_after_us);
@@ -217,6 +221,37 @@ pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
         is_unavailable: fail.kind == FailKind::Unavailable,
         is_not_done: matches!(fail.kind, FailKind::NotDone | FailKind::NeedsHeader),
     }
+}
+
+/// The protocol has one message for each end without a stored response. `unstored` in its session
+/// marks a final response.
+fn encode_unstored(response: Unstored) -> wire::Fail {
+    let Unstored { execution, fence, status, kind, subject } = response;
+    let session = encode_session(subject.session_request().clone(), Some(kind));
+
+    wire::Fail {
+        execution: execution.0.to_vec(),
+        fence: fence.0,
+        kind: wire::FailKind::Retryable.into(),
+        status: status.into(),
+        send_again_status: status.into(),
+        subject: Some(wire::Subject { session, ..encode_subject(subject) }),
+        ..Default::default()
+    }
+}
+
+fn decode_fail_or_unstored(message: wire::Fail) -> Decoded<FilterEvent> {
+    let unstored_kind = message.subject.as_ref().map(decode_unstored_kind).transpose()?.flatten();
+    let fail = decode_fail(message)?;
+    let Some(kind) = unstored_kind else { return Ok(FilterEvent::Fail(fail)) };
+
+    Ok(FilterEvent::Unstored(Unstored {
+        execution: fail.execution,
+        fence: fail.fence.ok_or(WireError::Missing("fence"))?,
+        status: fail.status.ok_or(WireError::Missing("status"))?,
+        kind,
+        subject: fail.subject,
+    }))
 }
 
 pub(super) fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {

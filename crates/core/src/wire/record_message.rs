@@ -96,7 +96,7 @@ pub(super) fn from_message(record: wire::Record) -> Result<Record, WireError> {
         journal: record.journal.and_then(|journal| decode_journal(journal).ok()).map(Box::new),
         subject,
     };
-    if checked.subject.order.is_some() != checked.is_order() {
+    if checked.subject.is_order() != checked.is_order() {
         return Err(WireError::Missing("of_order"));
     }
 

@@ -12,7 +12,7 @@ use crate::bounds::{ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, TTL_MAX_S};
 use crate::fingerprint::parts::{DIGESTS, HEADERS_MAX};
 use crate::fingerprint::{Candidate, Fingerprint, PartDigests};
 use crate::record::order::OrderDigest;
-use crate::record::{OnAmbiguous, Strangers, Subject, Terms};
+use crate::record::{OnAmbiguous, Strangers, Subject, SubjectKind, Terms};
 use crate::retention::strangers::KEYS_MAX_LIMIT;
 
 pub(super) fn encode_fingerprint(fingerprint: Fingerprint) -> wire::Fingerprint {
@@ -139,7 +139,7 @@ pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
 }
 
 pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
-    wire::Subject {
+    let mut message = wire::Subject {
         namespace: subject.namespace,
         rule: subject.rule,
         client: subject.client,
@@ -149,26 +149,34 @@ pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
         request_host: subject.request_host,
         request_id: subject.request_id,
         label: subject.label,
-        is_session: subject.is_session,
         mask: subject.mask.map(|mask| encode_mask(*mask)).unwrap_or_default(),
         outcomes: subject.outcomes.map(Into::into),
         own_hosts: subject.own_hosts.map(Into::into),
         key_header: subject.key_header.map(Into::into),
         compares_credential: subject.compares_credential,
         is_resent: subject.is_resent,
-        session: subject.session.map(|request| encode_session(*request)).unwrap_or_default(),
         scope: subject.scope.map(Vec::from).unwrap_or_default(),
-        order: subject.order.map(|order| order.0.to_vec()).unwrap_or_default(),
-        lower_case_order: subject
-            .lower_case_order
-            .map(|order| order.0.to_vec())
-            .unwrap_or_default(),
+        ..Default::default()
+    };
+
+    match subject.kind {
+        SubjectKind::Key => {}
+        SubjectKind::Order { digest, lower_case } => {
+            message.order = digest.0.to_vec();
+            message.lower_case_order = lower_case.map(|order| order.0.to_vec()).unwrap_or_default();
+        }
+        SubjectKind::Session(request) => {
+            message.is_session = true;
+            message.session = encode_session(request, None);
+        }
     }
+    message
 }
 
 pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject> {
     let subject = subject.ok_or(WireError::Missing("subject"))?;
     Ok(Subject {
+        kind: decode_subject_kind(&subject)?,
         namespace: text(subject.namespace, "namespace")?,
         rule: text(subject.rule, "rule")?,
         client: text(subject.client, "client")?,
@@ -179,18 +187,25 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
         request_id: text(subject.request_id, "request_id")?,
         label: text(subject.label, "label")?,
         scope: optional_fixed(&subject.scope, "scope")?,
-        // A subject cannot be both a session and an order, and the order wins.
-        is_session: subject.is_session && subject.order.is_empty(),
         mask: decode_mask(&subject.mask)?,
         outcomes: long_text(subject.outcomes, "outcomes")?,
         own_hosts: long_text(subject.own_hosts, "own_hosts")?,
         key_header: long_text(subject.key_header, "key_header")?,
         compares_credential: subject.compares_credential,
         is_resent: subject.is_resent,
-        session: decode_session(&subject.session)?,
-        order: decode_order(&subject.order)?,
-        lower_case_order: decode_order(&subject.lower_case_order)?.map(Box::new),
     })
+}
+
+/// A subject cannot be both a session and an order, and the order wins.
+fn decode_subject_kind(subject: &wire::Subject) -> Decoded<SubjectKind> {
+    if let Some(digest) = decode_order(&subject.order)? {
+        let lower_case = decode_order(&subject.lower_case_order)?;
+        Ok(SubjectKind::Order { digest, lower_case })
+    } else if subject.is_session {
+        Ok(SubjectKind::Session(decode_session(&subject.session)?))
+    } else {
+        Ok(SubjectKind::Key)
+    }
 }
 
 pub(super) fn decode_order(digest: &[u8]) -> Decoded<Option<OrderDigest>> {

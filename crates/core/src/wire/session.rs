@@ -10,28 +10,25 @@ use super::checks::{Decoded, decode_message, execution, fence};
 use super::final_kind::{decode_kind, encode_kind};
 use super::{WireError, record_v1, state_v1};
 use crate::bounds::{CANDIDATES_MAX, COOKIES_MAX, COOLDOWN_MAX_S};
-use crate::record::Fence;
 use crate::record::session::{CookieDigest, Ended, SessionRequest, Unknown};
+use crate::record::{Fence, FinalKind};
 use crate::time::{SECOND_US, StoreTime};
 
-pub(super) fn encode_session(request: SessionRequest) -> Vec<u8> {
+/// `unstored` is what the response means, in the report of a response that is not stored.
+pub(super) fn encode_session(request: SessionRequest, unstored: Option<FinalKind>) -> Vec<u8> {
     let message = state_v1::SessionRequest {
         cooldown_us: request.cooldown_us,
         guest: request.guest,
         cookies: encode_cookies(&request.cookies),
         set_cookies: encode_cookies(&request.set_cookies),
-        unstored: request.unstored.map(encode_kind).unwrap_or_default().into(),
+        unstored: unstored.map(encode_kind).unwrap_or_default().into(),
         stranger_keys_max: request.stranger_keys_max.unwrap_or(0),
         names_success: request.names_success,
     };
     message.encode_to_vec()
 }
 
-pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>>> {
-    if bytes.is_empty() {
-        return Ok(None);
-    }
-
+pub(super) fn decode_session(bytes: &[u8]) -> Decoded<SessionRequest> {
     let message: state_v1::SessionRequest = decode_message(bytes)?;
     if message.cooldown_us > u64::from(COOLDOWN_MAX_S) * SECOND_US
         || message.guest.len() > CANDIDATES_MAX
@@ -39,23 +36,26 @@ pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>
         return Err(WireError::OutOfRange("session"));
     }
 
-    // What the response means, if it was too large to store. `decode_kind` takes a whole outcome,
-    // but reads only a `kind` that is not 0.
-    let unstored = match message.unstored {
-        0 => None,
-        kind => Some(decode_kind(&state_v1::Sealed { kind, ..Default::default() })),
-    };
-
-    Ok(Some(Box::new(SessionRequest {
+    Ok(SessionRequest {
         cooldown_us: message.cooldown_us,
         guest: message.guest,
         // A request's cookies come once for each secret, and `CANDIDATES_MAX` limits the secrets.
         cookies: decode_cookies(&message.cookies, COOKIES_MAX * CANDIDATES_MAX),
         set_cookies: decode_cookies(&message.set_cookies, COOKIES_MAX),
-        unstored,
         stranger_keys_max: Some(message.stranger_keys_max).filter(|max| *max > 0),
         names_success: message.names_success,
-    })))
+    })
+}
+
+/// What the response means, if `subject` is from the report of a session's response that is not
+/// stored.
+pub(super) fn decode_unstored_kind(subject: &state_v1::Subject) -> Decoded<Option<FinalKind>> {
+    let message: state_v1::SessionRequest = decode_message(&subject.session)?;
+    if message.unstored == 0 {
+        return Ok(None);
+    }
+    // `decode_kind` takes a whole outcome, but reads only a `kind` that is not 0.
+    Ok(Some(decode_kind(&state_v1::Sealed { kind: message.unstored, ..Default::default() })))
 }
 
 pub(super) fn encode_ended(ended: Ended) -> record_v1::Ended {

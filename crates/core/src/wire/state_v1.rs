@@ -607,7 +607,7 @@ pub struct SessionRequest {
     /// The cookies that the response sets, as such pairs. The value of a deleted cookie is 0.
     #[prost(fixed64, repeated, tag = "4")]
     pub set_cookies: ::prost::alloc::vec::Vec<u64>,
-    /// What the response means, if it is reported as a failure because it was too large to store.
+    /// In a `Fail`: the request has got a final response with this meaning, which was too large to store.
     #[prost(enumeration = "FinalKind", tag = "5")]
     pub unstored: i32,
     /// 0 stands for the default.

@@ -10,7 +10,7 @@ use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
 };
 use latchkey_core::record::order::OrderDigest;
-use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, Subject, Terms};
+use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, Subject, SubjectKind, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{
@@ -153,7 +153,7 @@ impl World {
     pub(crate) fn try_order(&self, key: &str, execution: u8, status: u16) -> String {
         let mut claim = Claim { execution: ExecutionId([execution; 16]), ..claim(key) };
         "1001".clone_into(&mut claim.subject.label);
-        claim.subject.order = Some(OrderDigest::new(None, &[b"1001".to_vec()]));
+        claim.subject.kind = SubjectKind::order(OrderDigest::new(None, &[b"1001".to_vec()]));
         let order = Identity::of(&claim.subject);
         let reply = self.send(order, FilterEvent::Claim(claim.clone()));
         let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
@@ -257,7 +257,6 @@ fn claim(key: &str) -> Claim {
             scope: None,
             host: String::new(),
             label: String::new(),
-            order: None,
             ..Subject::default()
         },
         gateway: "edge-1".to_owned(),

@@ -134,7 +134,7 @@ impl DecisionInput<'_> {
         };
         // Skip a `one_at_a_time` session: it has no label, and is gone before anybody searches for
         // it.
-        if record.subject.is_session {
+        if record.subject.is_session() {
             return;
         }
 
@@ -195,7 +195,7 @@ impl DecisionInput<'_> {
             let key = match event {
                 FilterEvent::Claim(claim) => &claim.subject.key,
                 FilterEvent::Complete { ticket, .. } => &ticket.subject.key,
-                FilterEvent::Renew(_) | FilterEvent::Fail(_) => continue,
+                FilterEvent::Renew(_) | FilterEvent::Fail(_) | FilterEvent::Unstored(_) => continue,
             };
             if !key.is_empty() && !batch_operation.is_void(self.store_time) {
                 return key;

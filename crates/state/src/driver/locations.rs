@@ -271,7 +271,7 @@ fn renamed_claims(operations: &[Operation]) -> Vec<RenamedClaim<'_>> {
         let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event else {
             continue;
         };
-        let has_order_and_key = claim.subject.order.is_some() && !claim.subject.key.is_empty();
+        let has_order_and_key = claim.subject.is_order() && !claim.subject.key.is_empty();
         if !claim.previous.is_empty() || has_order_and_key {
             claims.push(RenamedClaim { index, own_name: operation.identity, claim });
         }
@@ -304,7 +304,7 @@ fn add_previous_names<'a>(names: &mut BTreeMap<Identity, NameUse<'a>>, renamed: 
 
 /// If `claim` is for an order, adds the storage names of its idempotency key.
 fn add_keys_of_order<'a>(names: &mut BTreeMap<Identity, NameUse<'a>>, claim: &'a Claim) {
-    for subject in claim.subjects().filter(|subject| subject.order.is_some()) {
+    for subject in claim.subjects().filter(|subject| subject.is_order()) {
         let Some(key) = Identity::of_key(subject) else { continue };
 
         // If a batch uses one key for two orders, the key points to the first claim's order.

@@ -187,7 +187,7 @@ fn record_to_extend(
 
             // The name of an old record can be a digest that another namespace's gateway has sent.
             let is_own = record.subject.namespace == subject.namespace
-                && record.is_order() == subject.order.is_some();
+                && record.is_order() == subject.is_order();
             if is_own { Ok(Some(record.clone())) } else { Err(CannotTell::RuleChanged) }
         }
         Some(Stored::Mark(placeholder)) => {
@@ -237,12 +237,14 @@ fn location_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<
     let Reply::ClaimAgain(detour) = reply else { return None };
     // A detour is the change that the gateway must make to its claim.
     match detour {
-        Detour::Name(index) if own.order.is_none() => previous.get(*index).cloned(),
+        Detour::Name(index) if !own.is_order() => previous.get(*index).cloned(),
         Detour::OrderName { index, rule, .. } if *rule == own.rule => previous.get(*index).cloned(),
         // The order's storage name is derived from the client. If the claim's credentials are
         // masked, the server has only their digests, and cannot compute that name.
         Detour::Order(order @ Some(_)) if own.mask.is_none() => {
-            Some(Subject { order: *order, ..own.clone() })
+            let mut moved = own.clone();
+            moved.move_to(*order);
+            Some(moved)
         }
         Detour::Name(_)
         | Detour::OrderName { .. }

@@ -87,7 +87,7 @@ impl TrackedWrite {
         record: &Record,
         replies: &[Reply],
     ) -> Option<Self> {
-        if record.subject.is_session {
+        if record.subject.is_session() {
             // Each request of a `one_at_a_time` session overwrites the previous one, which would
             // look like data loss.
             return None;

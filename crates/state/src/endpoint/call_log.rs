@@ -124,7 +124,9 @@ impl LoggedOperation {
             FilterEvent::Renew(_) => "renewal",
             // Without a fence, the gateway has never heard that its claim was granted.
             FilterEvent::Fail(fail) if fail.fence.is_none() => "withdrawal",
-            FilterEvent::Complete { .. } | FilterEvent::Fail(_) => "report",
+            FilterEvent::Complete { .. } | FilterEvent::Fail(_) | FilterEvent::Unstored(_) => {
+                "report"
+            }
         };
         let subject = event.subject();
         Some(Self {

@@ -183,7 +183,7 @@ impl OperationKind {
             Event::Filter { event, .. } => match event {
                 FilterEvent::Claim(_) => Self::Claim,
                 FilterEvent::Renew(_) => Self::Renew,
-                FilterEvent::Complete { .. } => Self::Complete,
+                FilterEvent::Complete { .. } | FilterEvent::Unstored(_) => Self::Complete,
                 FilterEvent::Fail(_) => Self::Fail,
             },
             Event::Operator { .. } => Self::Invalid,

@@ -9,7 +9,8 @@ use latchkey_core::budget::Scope;
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
-    Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
+    Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Unstored,
+    Verdict,
 };
 use latchkey_core::record::{Sealed, Strangers, Subject};
 use latchkey_core::transition::stored_error::is_other_error;
@@ -116,6 +117,7 @@ impl CountedOperation {
             FilterEvent::Complete { ticket, outcome } => {
                 Self::of_completion(operation.identity, ticket, outcome)
             }
+            FilterEvent::Unstored(response) => Self::of_unstored(operation.identity, response),
             // Skip a failure that came after the timeout: the timeout has already counted as the
             // failure.
             FilterEvent::Fail(Fail { timing: Timing::Late, .. }) => Self::Other,
@@ -147,16 +149,27 @@ impl CountedOperation {
         // forged webhooks, and a `one_at_a_time` rule never replays an error to a retry.
         let is_error = is_other_error(outcome)
             && !ticket.terms.allows_forged_events()
-            && !ticket.subject.is_session;
+            && !ticket.subject.is_session();
 
         let who = Who {
             error_status: is_error.then_some(outcome.status),
-            status_for_retries: (!ticket.subject.is_session).then_some(outcome.status),
+            status_for_retries: (!ticket.subject.is_session()).then_some(outcome.status),
             is_not_done_without_error: is_not_done_without_error(Ok(outcome)),
             is_unknown_without_4xx: is_unknown_without_4xx(Ok(outcome)),
             ..Who::of(identity, &ticket.subject)
         };
         Self::Complete { who, upstream_failure: upstream_error(Some(outcome.status)) }
+    }
+
+    fn of_unstored(identity: Identity, response: &Unstored) -> Self {
+        let outcome = Sealed { status: response.status, kind: response.kind, ..Sealed::default() };
+
+        let who = Who {
+            is_not_done_without_error: is_not_done_without_error(Ok(&outcome)),
+            is_unknown_without_4xx: is_unknown_without_4xx(Ok(&outcome)),
+            ..Who::of(identity, &response.subject)
+        };
+        Self::Complete { who, upstream_failure: upstream_error(Some(response.status)) }
     }
 
     fn of_failure(identity: Identity, fail: &Fail) -> Self {

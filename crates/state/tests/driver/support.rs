@@ -227,7 +227,6 @@ pub(crate) fn subject() -> Subject {
         request_id: "4f961c32".to_owned(),
         label: String::new(),
         scope: Some([5; 32]),
-        order: None,
         ..Subject::default()
     }
 }

@@ -17,7 +17,7 @@ use latchkey_core::operation::{
 };
 use latchkey_core::record::counter::Counts;
 use latchkey_core::record::order::OrderDigest;
-use latchkey_core::record::{FinalKind, OnAmbiguous, Subject, Terms};
+use latchkey_core::record::{FinalKind, OnAmbiguous, Subject, SubjectKind, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_state::stores::memory::MemoryStore;
@@ -132,7 +132,11 @@ fn claim(rule: &str, order: u8, key: u8, step: usize, at_once: u8) -> (Identity,
     let subject = Subject {
         key: format!("{name} {key}"),
         label: if rule == "plain" { String::new() } else { name },
-        order: (rule == "once_per").then_some(OrderDigest(digest)),
+        kind: if rule == "once_per" {
+            SubjectKind::order(OrderDigest(digest))
+        } else {
+            SubjectKind::Key
+        },
         ..subject()
     };
     let usual = claim_under(1, OnAmbiguous::Hold);

@@ -14,8 +14,7 @@
 //! until the response is there. If that is lacking at its turn, it steps aside until there is some.
 //! Other requests ignore these reservations, and so never wait for them.
 //!
-//! A session's request (`one_at_a_time`) never waits in the queue. A server keeps the first
-//! response of a double click only for a short time, so a wait could pay twice.
+//! A session's request never waits in the queue: see [`Policy::may_queue`].
 
 pub(super) mod delay;
 pub(super) mod outage;
@@ -32,6 +31,7 @@ use self::response_sizes::ResponseSizes;
 use super::batch::OPERATIONS_MAX;
 use super::client::{overloaded, state_failure};
 use super::execution::Execution;
+use super::policy::Policy;
 use super::{Command, Engine, Ledger, Usage};
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
@@ -76,16 +76,16 @@ impl Engine {
             return self.refuse(&request, out);
         }
 
-        let is_next =
-            request.is_session() || (!self.queue.has_client(client) && self.takes_claims(now_us));
+        let may_wait = request.policy().may_queue;
+        let is_next = !may_wait || (!self.queue.has_client(client) && self.takes_claims(now_us));
         let has_place = is_next && request.fits(&self.memory, &self.config.limits);
-        let needs_to_step_aside = !request.is_session()
+        let needs_to_step_aside = may_wait
             && (self.queue.waits_for_memory_like(&request) || !self.can_reserve_for(&request));
         if has_place && !needs_to_step_aside {
             self.start_execution(request, now_us, out);
-        } else if request.is_session() && self.is_outage(now_us) {
+        } else if !may_wait && self.is_outage(now_us) {
             self.give_up_without_claim(&request, out);
-        } else if !request.is_session() && self.may_queue(client, now_us) {
+        } else if may_wait && self.may_queue(client, now_us) {
             let was_server_awaited = self.awaits_server();
             let waits_for = if has_place { WaitsFor::Memory } else { WaitsFor::Place };
             self.queue.push(NewRequest { was_server_awaited, ..request }, waits_for);
@@ -256,7 +256,7 @@ impl Engine {
         self.admission.is_stalled = false;
         let waited_us = self.delay.working_us(now_us).saturating_sub(request.arrived_working_us);
         let give_up_us = now_us.saturating_add(self.client_wait_max_us().saturating_sub(waited_us));
-        let is_session = request.is_session();
+        let may_wait = request.policy().may_queue;
         let reserved = request.reservation(&self.response_sizes, &self.config.limits);
 
         let NewRequest { stream, guarded, cluster, bytes, arrived_us, .. } = request;
@@ -283,11 +283,11 @@ impl Engine {
 
         if joins_waiters {
             self.join_waiters(id, now_us, out);
-        } else if is_session {
-            // The report of its twin must not overtake this claim.
-            self.enqueue(id, None, now_us);
-        } else {
+        } else if may_wait {
             self.lanes.push_new_claim(id);
+        } else {
+            // The report of a double click's first request must not overtake this claim.
+            self.enqueue(id, None, now_us);
         }
     }
 
@@ -319,8 +319,8 @@ impl Engine {
 }
 
 impl NewRequest {
-    fn is_session(&self) -> bool {
-        self.guarded.claim.subject.is_session
+    fn policy(&self) -> Policy {
+        Policy::of(&self.guarded.claim)
     }
 
     /// The memory to reserve for the response. None for a small one: `executions_max` of those fit

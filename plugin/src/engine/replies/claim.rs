@@ -57,7 +57,7 @@ impl Execution {
     /// `once_per`, the upstream key is not compared either, because the order's record determines
     /// that key.
     pub(super) fn has_candidate(&self, granted: &Candidate) -> bool {
-        let is_on_order = self.claim.subject.order.is_some();
+        let is_on_order = self.claim.subject.is_order();
         self.claim.candidates.iter().any(|own| {
             own.fingerprint == granted.fingerprint
                 && (own.derived_key == granted.derived_key || is_on_order)

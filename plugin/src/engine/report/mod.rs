@@ -21,7 +21,7 @@ use latchkey_core::http::classify::{Meaning, Origin, Route, UpstreamResponse, or
 use latchkey_core::http::hint::Hint;
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::observe::is_resent;
-use latchkey_core::operation::{FailKind, Ticket};
+use latchkey_core::operation::Ticket;
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome, Redirect, Terms};
@@ -101,7 +101,7 @@ impl Engine {
         self.response_sizes.note(endpoint, result.bytes(), is_success);
 
         execution.lost_before_us = self.delay.lost_us();
-        if execution.claim.subject.is_session {
+        if execution.policy().tracks_cookies {
             execution.response.answered_by = self.clock.at(answer_by_us).map(StoreTime);
         }
         execution.note_digests(&result, arrival, &self.secrets);
@@ -154,7 +154,7 @@ impl Execution {
     ) {
         self.response.redirect = self.redirect_in(result, secrets).map(Box::new);
 
-        if self.claim.subject.is_session
+        if self.policy().tracks_cookies
             && let Some(secret) = secrets.first()
         {
             self.response.set_cookies =
@@ -211,12 +211,8 @@ impl Execution {
     /// What the response behind `report` means for its client.
     fn meaning_of(&self, report: &Report) -> Meaning {
         match report {
-            // `for_session` reports a final response whose body is not stored as this failure.
-            Report::Fail { kind: FailKind::SendAgain, .. } if self.claim.subject.is_session => {
-                Meaning::Final(self.response.kind)
-            }
             Report::Fail { kind, .. } => Meaning::Failed(*kind),
-            Report::Complete(_) => Meaning::Final(self.response.kind),
+            Report::Complete(_) | Report::Unstored { .. } => Meaning::Final(self.response.kind),
         }
     }
 
@@ -247,10 +243,10 @@ impl Execution {
             execution_result.record_status(effective_status);
         }
 
-        if rule.key.is_session {
-            execution_result.for_session()
-        } else {
+        if self.policy().has_retries {
             execution_result.for_key(key_standing, hint, rule)
+        } else {
+            execution_result.for_session()
         }
     }
 
@@ -272,11 +268,12 @@ impl Execution {
             key_echo.restore(&mut headers);
         }
         let retry_after = self.retry_after(rule);
+        let on_retry = self.policy().has_retries.then_some(on_ambiguous);
 
         match classified.meaning {
             Meaning::Final(_) => match status {
                 Some(status) => ExecutionResult::completed(status, &headers, body, rule, arrival),
-                None => ExecutionResult::unknown(None, on_ambiguous, retry_after, rule),
+                None => ExecutionResult::unknown(None, on_retry, retry_after, rule),
             },
             Meaning::Failed(kind) => match (classified.origin, status) {
                 // `effective_status` is what the response means: it differs from the HTTP `status`
@@ -294,7 +291,7 @@ impl Execution {
                     ExecutionResult::failed(kind, status, &headers, body, rule, arrival)
                 }
                 (Origin::Unknown, _) => {
-                    ExecutionResult::unknown(status, on_ambiguous, retry_after, rule)
+                    ExecutionResult::unknown(status, on_retry, retry_after, rule)
                 }
             },
         }

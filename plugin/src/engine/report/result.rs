@@ -119,22 +119,24 @@ impl ExecutionResult {
     }
 
     /// Ends an execution with an unknown outcome: the request may have run, but the upstream has
-    /// not answered.
+    /// not answered. `on_retry` is `None` for a session's request, which has no retries.
     pub(super) fn unknown(
         envoy_status: Option<u16>,
-        on_ambiguous: OnAmbiguous,
+        on_retry: Option<OnAmbiguous>,
         retry_after: RetryAfter,
         rule: &Rule,
     ) -> Self {
         let is_504 = envoy_status == Some(504);
-        // `on_ambiguous` says what follows an unknown outcome: a retry runs again, the server asks
+        // `on_retry` says what follows an unknown outcome: a retry runs again, the server asks
         // the service, or the key is held. The error invites a retry only in the first two cases.
-        let problem = match on_ambiguous {
-            _ if rule.key.is_session => responses::unknown_in_session(is_504),
-            _ if is_504 && !timeout_may_invite_retry(rule) => responses::unknown(is_504, None),
-            OnAmbiguous::Reexecute => responses::unknown(is_504, Some(retry_after)),
-            OnAmbiguous::Ask => responses::unknown_until_asked(is_504, rule),
-            OnAmbiguous::Hold => responses::unknown(is_504, None),
+        let problem = match on_retry {
+            None => responses::unknown_in_session(is_504),
+            Some(_) if is_504 && !timeout_may_invite_retry(rule) => {
+                responses::unknown(is_504, None)
+            }
+            Some(OnAmbiguous::Reexecute) => responses::unknown(is_504, Some(retry_after)),
+            Some(OnAmbiguous::Ask) => responses::unknown_until_asked(is_504, rule),
+            Some(OnAmbiguous::Hold) => responses::unknown(is_504, None),
         };
 
         // Envoy answers 408 if a stream was idle for too long.
@@ -150,15 +152,9 @@ impl ExecutionResult {
     pub(super) fn for_session(self) -> Interpretation {
         let Self { mut report, response } = self;
 
-        // The response's body is not stored, so a duplicate, as from a double click, cannot get a
-        // replay. Report a retryable failure, so that the duplicate counts like any other request.
+        // A status alone is no replay for a double click.
         if let Report::Complete(Outcome::Tombstone { status, .. }) = report {
-            report = Report::Fail {
-                kind: FailKind::SendAgain,
-                status: Some(status),
-                retry_after_us: 0,
-                has_timed_out: false,
-            };
+            report = Report::Unstored { status };
         }
 
         Interpretation { report, response, key_standing: None }

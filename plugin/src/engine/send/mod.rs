@@ -121,10 +121,7 @@ impl Execution {
         if let Some(context) = &request.context {
             our_headers.extend(context_headers(context, &request.send, &request.digests, rule));
         }
-        // Send no idempotency key under `one_at_a_time`, where the key stands for a login session.
-        // A service that deduplicates by key would treat the session's next purchase as a
-        // duplicate.
-        if !rule.key.is_session {
+        if self.policy().has_retries {
             our_headers.push((ours::ATTEMPT.to_owned(), ticket.attempt.to_string()));
             our_headers.push((ours::FENCE.to_owned(), ticket.fence.0.to_string()));
             set_key_headers(&mut request, &mut our_headers, ticket, rule);

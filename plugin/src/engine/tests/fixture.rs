@@ -334,6 +334,7 @@ impl StateCall {
             FilterEvent::Renew(ticket) | FilterEvent::Complete { ticket, .. } => {
                 ticket.subject.key.clone()
             }
+            FilterEvent::Unstored(response) => response.subject.key.clone(),
             FilterEvent::Fail(_) => panic!("a failure does not name its key"),
         };
         self.operations.iter().map(key).collect()

@@ -208,7 +208,9 @@ impl Run {
                 let sound = |operation| match event(operation) {
                     FilterEvent::Claim(_) => retry_later(),
                     FilterEvent::Renew(_) => renewed(),
-                    FilterEvent::Complete { .. } | FilterEvent::Fail(_) => reported(),
+                    FilterEvent::Complete { .. }
+                    | FilterEvent::Fail(_)
+                    | FilterEvent::Unstored(_) => reported(),
                 };
                 let results = call.operations.iter().map(sound).collect();
                 self.it.reply(&call, results);

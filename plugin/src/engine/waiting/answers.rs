@@ -17,6 +17,7 @@ use crate::engine::client::IN_PROGRESS;
 use crate::engine::execution::{
     Execution, FreshResponse, Listening, OperationState, Report, Stage,
 };
+use crate::engine::policy::Duplicates;
 use crate::engine::{Command, Engine};
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
@@ -61,9 +62,10 @@ impl Engine {
 
         // If the request has waited for a different key of the same order, its own key is not
         // running. So omit the key's state from its error response.
+        let policy = execution.policy();
         let waited_for_own_key =
-            execution.claim.subject.order.is_none() || execution.key_standing.is_some();
-        let key_standing = if waited_for_own_key && !rule.key.is_session {
+            policy.duplicates == Duplicates::SameRecord || execution.key_standing.is_some();
+        let key_standing = if waited_for_own_key && policy.has_retries {
             Some(KeyStanding { standing, status: None })
         } else {
             None
@@ -80,7 +82,7 @@ impl Engine {
     /// the server immediately.
     pub(in crate::engine) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(finished) = self.executions.get(&id) else { return };
-        if finished.claim.subject.is_session {
+        if finished.policy().duplicates == Duplicates::ServerDecides {
             return self.wake_session(finished.identity, now_us);
         }
 
@@ -185,6 +187,7 @@ impl Execution {
 
         match report {
             Report::Complete(outcome) => self.replay_for_waiters(outcome, rule),
+            Report::Unstored { .. } => None,
             Report::Fail { .. } => self.failure_for_waiters(report, response.as_ref()?, rule),
         }
     }

@@ -47,6 +47,7 @@ use latchkey_core::record::Outcome;
 
 use super::client::IN_PROGRESS;
 use super::execution::{Execution, OperationState, Stage};
+use super::policy::{Duplicates, Policy};
 use super::{Command, Engine};
 use crate::metric::Metric;
 use crate::request::Guarded;
@@ -331,20 +332,17 @@ impl Engine {
 }
 
 /// The id of the queue of duplicates in which a claim on the record `identity` waits.
-///
-/// Within an order, each pair of key and fingerprint has its own queue. So if two browser tabs pay
-/// with different keys, the second tab never gets the response to the first tab's declined payment.
 fn queue_id_of(identity: Identity, claim: &Claim) -> Identity {
-    if claim.subject.is_session {
-        return session_queue_id(identity, claim.execution.0);
+    match Policy::of(claim).duplicates {
+        Duplicates::SameRecord => identity,
+        Duplicates::SameKeyAndRequest => {
+            let candidate = claim.candidates.first();
+            let fingerprint =
+                candidate.map(|candidate| candidate.fingerprint.digest).unwrap_or_default();
+            Identity(framed_digest([&identity.0, claim.subject.key.as_bytes(), &fingerprint]))
+        }
+        Duplicates::ServerDecides => session_queue_id(identity, claim.execution.0),
     }
-    if claim.subject.order.is_none() {
-        return identity;
-    }
-
-    let candidate = claim.candidates.first();
-    let fingerprint = candidate.map(|candidate| candidate.fingerprint.digest).unwrap_or_default();
-    Identity(framed_digest([&identity.0, claim.subject.key.as_bytes(), &fingerprint]))
 }
 
 /// The id of the wait queue of one request in a login `session`. A session's queues share a prefix,

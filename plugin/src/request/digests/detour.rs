@@ -43,7 +43,7 @@ impl Digests {
             // The key is already stored with this order, or with none, so claim it there.
             Detour::Order(order) => {
                 for subject in claim.previous.iter_mut().chain([&mut claim.subject]) {
-                    subject.order = order;
+                    subject.move_to(order);
                 }
                 // Exempt orders from the limit on unauthenticated keys, so that a flood of such
                 // keys cannot evict an order.

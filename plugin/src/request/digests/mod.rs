@@ -15,7 +15,7 @@ use latchkey_core::fingerprint::{
     Candidate, Framed, PartDigests, Parts, Recipe, RequestDigest, Secret,
 };
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::Subject;
+use latchkey_core::record::{Subject, SubjectKind};
 use latchkey_core::request::{cookies, find_key};
 use latchkey_core::wire::CLAIM_CANDIDATES_MAX;
 
@@ -133,12 +133,13 @@ impl Digests {
         Self { cookies: lookup.cookies(), ..Self::new(request, &[recipes.collect()], rule) }
     }
 
-    /// Adds the request's cookies to its `session`, so that the server can tell whether they are
+    /// Adds the request's cookies to its session, so that the server can tell whether they are
     /// stale.
-    pub(crate) fn add_cookies(&self, session: &mut Subject, secrets: &[Secret]) {
-        if !self.cookies.is_empty() {
-            session.session.get_or_insert_default().cookies =
-                cookies::carried(&self.cookies, secrets);
+    pub(crate) fn add_cookies(&self, subject: &mut Subject, secrets: &[Secret]) {
+        if let SubjectKind::Session(session) = &mut subject.kind
+            && !self.cookies.is_empty()
+        {
+            session.cookies = cookies::carried(&self.cookies, secrets);
         }
     }
 
@@ -153,7 +154,7 @@ impl Digests {
     ) -> Vec<Candidate> {
         // Derive the idempotency key for the upstream from the client's key and not from the order,
         // so that enabling `once_per` does not change the derived key.
-        let key_identity = if subject.order.is_some() {
+        let key_identity = if subject.is_order() {
             Identity::of_key(subject).unwrap_or(identity)
         } else {
             identity
@@ -170,7 +171,7 @@ impl Digests {
                     return candidates;
                 }
                 // A session's requests are never rejected for their differences.
-                let parts = if candidates.is_empty() && !subject.is_session {
+                let parts = if candidates.is_empty() && !subject.is_session() {
                     digest.framed.part_digests(&self.host, digest.recipe, &identity.0, secret)
                 } else {
                     PartDigests::default()

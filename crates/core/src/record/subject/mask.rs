@@ -61,7 +61,7 @@ impl Subject {
     /// computed from the fields as they are now.
     fn compute_identities(&self) -> impl Iterator<Item = Identity> + use<> {
         let of_record = Identity::of(self);
-        let of_key = if self.order.is_some() { Identity::of_key(self) } else { None };
+        let of_key = if self.is_order() { Identity::of_key(self) } else { None };
         [of_record].into_iter().chain(of_key)
     }
 

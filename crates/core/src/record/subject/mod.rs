@@ -9,19 +9,37 @@ pub use order_digest::OrderDigest;
 pub use session_request::{CookieDigest, SessionRequest};
 
 /// What a record stands for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SubjectKind {
     /// One idempotency key.
+    #[default]
     Key,
-    /// Under `once_per`: one order, with all keys that have tried to pay it.
-    Order,
-    /// Under `one_at_a_time`: one login session.
-    Session,
+    /// Under `once_per`: one order, with all keys that have tried to pay it. [`Subject::key`] is
+    /// empty if the request has no key.
+    Order {
+        /// The order's digest, by which the record is stored.
+        digest: OrderDigest,
+        /// If the order id has a UUID with capital letters: the digest with that UUID in lower case.
+        lower_case: Option<OrderDigest>,
+    },
+    /// Under `one_at_a_time`: the customer's login [session](super::session) that [`Subject::key`]
+    /// stands for.
+    Session(SessionRequest),
+}
+
+impl SubjectKind {
+    /// An order whose id has only one spelling.
+    #[must_use]
+    pub const fn order(digest: OrderDigest) -> Self {
+        Self::Order { digest, lower_case: None }
+    }
 }
 
 /// How operators identify a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
+    /// Whether this is a key, an order or a session.
+    pub kind: SubjectKind,
     /// The deployment's namespace.
     pub namespace: String,
     /// The rule of the first claim.
@@ -54,21 +72,6 @@ pub struct Subject {
     /// The user's own name for the operation, such as an order number. Empty if it has none.
     pub label: String,
 
-    // Orders.
-    /// Under `once_per`: the order's digest, by which the record is stored. `key` is empty if the
-    /// request has no key.
-    pub order: Option<OrderDigest>,
-    /// If the order id has a UUID with capital letters: the order's digest with that UUID in lower
-    /// case.
-    pub lower_case_order: Option<Box<OrderDigest>>,
-
-    // Sessions.
-    /// Whether `key` stands for a customer's login [session](super::session), under a rule with
-    /// `one_at_a_time`.
-    pub is_session: bool,
-    /// Under `one_at_a_time`: the cooldown and the cookies. `None` if there is nothing to say.
-    pub session: Option<Box<SessionRequest>>,
-
     // Credentials.
     /// Set if `client` or `key` is a credential, which is stored only as a keyed digest.
     pub mask: Option<Box<mask::Mask>>,
@@ -83,13 +86,34 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// Whether this is a key, an order or a session.
+    /// The digest of the order. `None` for a key or a session.
     #[must_use]
-    pub const fn kind(&self) -> SubjectKind {
-        match (self.order, self.is_session) {
-            (Some(_), _) => SubjectKind::Order,
-            (None, true) => SubjectKind::Session,
-            (None, false) => SubjectKind::Key,
+    pub const fn order(&self) -> Option<OrderDigest> {
+        match self.kind {
+            SubjectKind::Order { digest, .. } => Some(digest),
+            SubjectKind::Key | SubjectKind::Session(_) => None,
+        }
+    }
+
+    /// Whether this is an order.
+    #[must_use]
+    pub const fn is_order(&self) -> bool {
+        matches!(self.kind, SubjectKind::Order { .. })
+    }
+
+    /// Whether this is a login session.
+    #[must_use]
+    pub const fn is_session(&self) -> bool {
+        matches!(self.kind, SubjectKind::Session(_))
+    }
+
+    /// Puts the key into the record of `order`, or with `None` into a record of its own.
+    pub fn move_to(&mut self, order: Option<OrderDigest>) {
+        match (&mut self.kind, order) {
+            (SubjectKind::Order { digest, .. }, Some(order)) => *digest = order,
+            (SubjectKind::Order { .. }, None) => self.kind = SubjectKind::Key,
+            (SubjectKind::Key, Some(order)) => self.kind = SubjectKind::order(order),
+            (SubjectKind::Key, None) | (SubjectKind::Session(_), _) => {}
         }
     }
 }

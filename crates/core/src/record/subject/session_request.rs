@@ -4,8 +4,6 @@
 //! it refuses the next request for a *cooldown*. Cookies are sent only as digests, which are keyed
 //! with the gateways' secrets.
 
-use crate::record::final_kind::FinalKind;
-
 /// What decides how a request affects the other requests of its session.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SessionRequest {
@@ -18,8 +16,6 @@ pub struct SessionRequest {
     pub cookies: Vec<CookieDigest>,
     /// In a report: the cookies that the response sets or deletes.
     pub set_cookies: Vec<CookieDigest>,
-    /// In a report: what the response means, if it was too large to store.
-    pub unstored: Option<FinalKind>,
     /// The rule's `stranger_keys_max`, unless that is the default.
     pub stranger_keys_max: Option<u32>,
     /// Whether the rule has `outcomes.succeeded`.

@@ -83,15 +83,14 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         Ok(values)
     }
 
-    /// What the server must know about this request of `session`. `None` if the defaults say it
-    /// all.
+    /// What the server must know about this request of `session`.
     #[must_use]
     pub fn session_request(
         &self,
         rule: &Rule,
         session: &Found,
         secrets: &[Secret],
-    ) -> Option<Box<SessionRequest>> {
+    ) -> SessionRequest {
         // Anybody can make up a session, so the server derives from this number how many suspected
         // duplicates it lists per day. A rule for authenticated callers gets the highest value.
         let keys_max = if rule.open_to_strangers == Some(false) {
@@ -105,14 +104,13 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             Vec::new()
         };
 
-        let request = SessionRequest {
+        SessionRequest {
             cooldown_us: u64::from(rule.cooldown_s) * SECOND_US,
             guest,
             stranger_keys_max: (keys_max != KEYS_MAX_DEFAULT).then_some(keys_max),
             names_success: rule.statuses.names_success(),
             ..SessionRequest::default()
-        };
-        (request != SessionRequest::default()).then(|| Box::new(request))
+        }
     }
 
     /// All lines of `Cookie`.

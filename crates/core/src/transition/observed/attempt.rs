@@ -15,7 +15,8 @@ use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::journal::{CannotTell, ObservedRun};
 use crate::record::session::Ended;
 use crate::record::{
-    CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, State, Strangers, Terms,
+    CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, State, Strangers, SubjectKind,
+    Terms,
 };
 use crate::transition::handover::hand_over;
 use crate::transition::order::{is_own, rearrange, with_derived_key_of};
@@ -126,13 +127,13 @@ pub(crate) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Optio
     let fence = Fence(run.began_at.0.max(highest.0.saturating_add(1)));
     let env = &Env { now: run.ended_at, ..*env };
 
-    if run.claim.subject.is_session {
-        return add_to_session(record, run, fence, env);
+    match run.claim.subject.kind {
+        SubjectKind::Key => add_to_try(record, run, fence, env),
+        SubjectKind::Order { .. } => {
+            rearrange(record, |tries| add_to_order(tries, run, fence, env))
+        }
+        SubjectKind::Session(_) => add_to_session(record, run, fence, env),
     }
-    if run.claim.subject.order.is_none() {
-        return add_to_try(record, run, fence, env);
-    }
-    rearrange(record, |tries| add_to_order(tries, run, fence, env))
 }
 
 /// The highest fencing token of all keys in `record`, and of all their attempts.

@@ -113,7 +113,7 @@ impl Forecast {
 
         let finding = match answer {
             // A session has no key to compare, so `judge_in_session` sets its finding later.
-            _ if subject.is_session => None,
+            _ if subject.is_session() => None,
             Some(Answer::Error(Kind::KeyReused)) => Some(Finding::KeyReused),
             Some(Answer::Runs(_)) => has_run_twice.then_some(Finding::Allowed),
             // From here on, enforcing would not have run the request.
@@ -184,7 +184,7 @@ pub(super) fn replay(journal: &Journal, env: &Env) -> Replayed {
         let mut forecast = Forecast { cannot_tell, ..Forecast::new(run, answer, before) };
 
         let earlier = journal.runs.get(..index).unwrap_or_default();
-        if run.claim.subject.is_session {
+        if run.claim.subject.is_session() {
             forecast.judge_in_session(run, earlier);
         } else if cannot_tell.is_some() && may_all_be_unsent(journal.base.as_ref(), earlier) {
             // The service was down, so this may be the first request that has reached it.

@@ -104,7 +104,7 @@ fn journal_for(mut record: Option<Record>, claim: &Claim, env: &Env) -> Journal 
         let oldest = journal.runs.remove(0);
         journal.base = attempt::add(journal.base, &oldest, env);
     }
-    if claim.subject.order.is_none() {
+    if !claim.subject.is_order() {
         set_key(&mut journal, &claim.subject.key);
     }
     journal

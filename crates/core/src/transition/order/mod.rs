@@ -26,7 +26,7 @@ use crate::key::identity::Identity;
 use crate::operation::{Event, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict};
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::{KeyStanding, Standing};
-use crate::record::{ExecutionId, Record, State};
+use crate::record::{Record, State};
 #[cfg(test)]
 pub(super) use claim::pause_us;
 pub(super) use claim::{is_own, with_derived_key_of};
@@ -81,19 +81,11 @@ fn is_paid_twice(order: Option<&Record>, env: &Env) -> bool {
     order.is_some_and(|order| Finding::of_order(order, env.now).is_some())
 }
 
-const fn execution_of(event: &FilterEvent) -> ExecutionId {
-    match event {
-        FilterEvent::Claim(claim) => claim.execution,
-        FilterEvent::Renew(ticket) | FilterEvent::Complete { ticket, .. } => ticket.execution,
-        FilterEvent::Fail(fail) => fail.execution,
-    }
-}
-
 /// Applies a gateway's renewal, outcome or failure to its key's record within the order. An unknown
 /// execution gets a new record: the store has lost the old one, and the execution's success must
 /// still count.
 fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &Env) -> Decided {
-    let index = tries.index_of(execution_of(report));
+    let index = tries.index_of(report.execution());
     if let Some(reopened) = tries.get(index).filter(|tried| tried.is_reopened()) {
         // The payment has failed after all. A late copy of its success report must not mark the
         // order as paid again.
@@ -184,9 +176,10 @@ pub(super) fn standing_for(
 ) -> Option<KeyStanding> {
     let own = match event {
         FilterEvent::Claim(claim) => order.tries().rfind(|tried| claim::is_own(tried, claim)),
-        FilterEvent::Renew(_) | FilterEvent::Complete { .. } | FilterEvent::Fail(_) => {
-            order.tries().rfind(|tried| tried.knows(execution_of(event)))
-        }
+        FilterEvent::Renew(_)
+        | FilterEvent::Complete { .. }
+        | FilterEvent::Fail(_)
+        | FilterEvent::Unstored(_) => order.tries().rfind(|tried| tried.knows(event.execution())),
     };
 
     let is_replay = matches!(verdict, Verdict::Completed(_) | Verdict::Observed { .. });

@@ -40,7 +40,7 @@ pub enum Obstacle {
 /// stored there now. `None` if no write is needed.
 #[must_use]
 pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<Placeholder> {
-    let digest = claim.subject.order?;
+    let digest = claim.subject.order()?;
     let identity = Identity::of(&claim.subject);
     let kind = match found {
         None => PlaceholderKind::Order { digest, identity },
@@ -62,7 +62,7 @@ pub fn obstacle(
     keys: &[NameInStore<'_>],
     records: &[NameInStore<'_>],
 ) -> Option<Obstacle> {
-    if claim.subject.order.is_none() {
+    if !claim.subject.is_order() {
         return detour_to_order(keys);
     }
 
@@ -99,7 +99,7 @@ fn stray_pointer(
     for kind in placeholders(keys) {
         match kind {
             PlaceholderKind::Order { digest, identity } => {
-                let is_named = claim.subjects().any(|subject| subject.order == Some(*digest));
+                let is_named = claim.subjects().any(|subject| subject.order() == Some(*digest));
                 if !is_named {
                     return Some(Obstacle::OtherOrder(*identity));
                 }

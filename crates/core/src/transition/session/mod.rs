@@ -61,6 +61,7 @@ pub(super) fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
         FilterEvent::Renew(ticket) => super::report::renew(record, ticket, env),
         FilterEvent::Complete { ticket, outcome } => report::complete(record, ticket, outcome, env),
         FilterEvent::Fail(fail) => report::fail(record, fail, env),
+        FilterEvent::Unstored(response) => report::unstored(record, response, env),
     }
 }
 

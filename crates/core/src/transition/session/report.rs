@@ -13,7 +13,7 @@
 //! for its report.
 
 use super::{earlier, is_running};
-use crate::operation::{Fail, FailKind, Reply, Ticket, Timing};
+use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Unstored};
 use crate::record::attempts::{Fate, SERVICE_WORKS_US};
 use crate::record::counter::Counter;
 use crate::record::session::{Answered, Ended, Unknown};
@@ -57,7 +57,7 @@ pub(super) fn complete(
     note_response(record, response, outcome.kind, &ticket.subject)
 }
 
-/// Applies the report of a request without a response to store. If the service may still work on
+/// Applies the report of a request without a final response. If the service may still work on
 /// it, that is an unseen end. Otherwise the request is over, and no longer blocks the session.
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
@@ -68,26 +68,38 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let kind = match Fate::of_failure(fail.kind, fail.status) {
         Fate::MayRun => return note_unseen_end(record, fail, env),
         Fate::NoEffect | Fate::Declined => FinalKind::Refused,
-        Fate::Partial | Fate::Unknown | Fate::Succeeded => {
-            // A final response that was too large to store comes as a failure, with its meaning
-            // here.
-            fail.subject.session_request().unstored.unwrap_or(FinalKind::Unclear)
-        }
+        Fate::Partial | Fate::Unknown | Fate::Succeeded => FinalKind::Unclear,
     };
     if is_running(&record, fail.execution) {
-        // `sent` counts attempts towards `attempts_max`, which does not apply to a session.
-        record.sent = 0;
-        let retryable = State::Retryable {
-            last_status: fail.status,
-            not_before: env.now,
-            unknown: fail.kind == FailKind::Ambiguous,
-            released: false,
-        };
-        record.enter_as_is(retryable, env);
+        unlock(&mut record, fail.status, fail.kind == FailKind::Ambiguous, env);
     }
 
     let response = Ended::seen(fail.execution, fence, &fail.subject, env.now);
     note_response(record, response, kind, &fail.subject)
+}
+
+/// Applies a final response that could not be stored. It counts like a stored one, but no double
+/// click gets it.
+pub(super) fn unstored(record: Option<Record>, report: &Unstored, env: &Env) -> Step {
+    let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
+    let Some(fence) = awaited_fence(&record, report.execution) else {
+        return Step::unchanged(Some(record), Reply::Gone);
+    };
+
+    if is_running(&record, report.execution) {
+        unlock(&mut record, Some(report.status), false, env);
+    }
+
+    let response = Ended::seen(report.execution, fence, &report.subject, env.now);
+    note_response(record, response, report.kind, &report.subject)
+}
+
+/// Ends the running request without a stored response, so that the next one may run.
+fn unlock(record: &mut Record, last_status: Option<u16>, unknown: bool, env: &Env) {
+    // `sent` counts attempts towards `attempts_max`, which does not apply to a session.
+    record.sent = 0;
+    let retryable = State::Retryable { last_status, not_before: env.now, unknown, released: false };
+    record.enter_as_is(retryable, env);
 }
 
 /// The fencing token of `execution`, if the session does not know its end yet.

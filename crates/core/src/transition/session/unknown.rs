@@ -9,7 +9,7 @@
 //! success. A request's fencing token (`fence`) is also the time at which it began.
 
 use super::earlier;
-use crate::operation::{Event, Fail, FilterEvent, Reply};
+use crate::operation::{Event, FilterEvent, Reply};
 use crate::record::session::Ended;
 use crate::record::{ExecutionId, Fence, Record, State, Subject};
 use crate::time::StoreTime;
@@ -130,7 +130,7 @@ impl Entry {
         subject: &Subject,
         env: &Env,
     ) -> Option<Self> {
-        if !record.subject.is_session {
+        if !record.subject.is_session() {
             return None;
         }
 
@@ -165,17 +165,16 @@ pub(super) struct EndReport<'a> {
 }
 
 impl<'a> EndReport<'a> {
-    /// `None` unless `event` is a Complete or a Fail.
+    /// `None` unless `event` reports the end of a request.
     pub(super) const fn of(event: &'a Event) -> Option<Self> {
         let Event::Filter { event, .. } = event else { return None };
         match event {
-            FilterEvent::Complete { ticket, .. } => Some(Self {
-                execution: ticket.execution,
-                fence: Some(ticket.fence),
-                subject: &ticket.subject,
-            }),
-            FilterEvent::Fail(Fail { execution, fence, subject, .. }) => {
-                Some(Self { execution: *execution, fence: *fence, subject })
+            FilterEvent::Complete { .. } | FilterEvent::Fail(_) | FilterEvent::Unstored(_) => {
+                Some(Self {
+                    execution: event.execution(),
+                    fence: event.reported_fence(),
+                    subject: event.subject(),
+                })
             }
             FilterEvent::Claim(_) | FilterEvent::Renew(_) => None,
         }

@@ -11,7 +11,8 @@ use crate::record::key_standing::Standing;
 use crate::record::order::OrderDigest;
 use crate::record::session::SessionRequest;
 use crate::record::{
-    ExecutionId, Fence, FinalKind, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms,
+    ExecutionId, Fence, FinalKind, OnAmbiguous, REST_US, Record, Sealed, Subject, SubjectKind,
+    Terms,
 };
 use crate::time::StoreTime;
 use crate::transition;
@@ -121,9 +122,9 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
 
 /// Execution `number` claims an order, with this `key` and `card`. An empty `key` means a request without a key.
 pub(super) fn order_claim(number: u8, key: &str, card: u8, on_ambiguous: OnAmbiguous) -> Claim {
-    let order = Some(OrderDigest::new(None, &[b"1001".to_vec()]));
+    let kind = SubjectKind::order(OrderDigest::new(None, &[b"1001".to_vec()]));
     Claim {
-        subject: Subject { key: key.to_owned(), order, ..subject() },
+        subject: Subject { kind, key: key.to_owned(), ..subject() },
         candidates: vec![Candidate { derived_key: format!("derived-{key}"), ..candidate(card) }],
         deliveries: vec![[card; 32]],
         ..claim(number, on_ambiguous)
@@ -132,7 +133,7 @@ pub(super) fn order_claim(number: u8, key: &str, card: u8, on_ambiguous: OnAmbig
 
 /// Execution `number` claims a session, with this `card`.
 pub(super) fn session_claim(number: u8, card: u8, request: SessionRequest) -> Claim {
-    let subject = Subject { is_session: true, session: Some(Box::new(request)), ..subject() };
+    let subject = Subject { kind: SubjectKind::Session(request), ..subject() };
     Claim { subject, candidates: vec![candidate(card)], ..claim(number, HOLD) }
 }
 

@@ -5,14 +5,17 @@ use super::fixture::{
     HOLD, SECOND, Store, claim, failure, granted, live, outcome, replay, session_claim,
 };
 use crate::http::classify::Meaning;
+use crate::key::identity::Identity;
 use crate::operation::{
-    Claim, Event, Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Verdict,
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorReply, Reply, Ticket, Unstored,
+    Verdict,
 };
 use crate::record::counter::Counter;
 use crate::record::session::{CookieDigest, SessionRequest};
 use crate::record::{FinalKind, Sealed};
 use crate::time::StoreTime;
 use crate::transition::{apply, session, standing_after};
+use crate::wire::{decode_operation, encode_operation};
 
 const REFUSED: Reply = Reply::NotClaimed(Verdict::MayHavePaid);
 
@@ -111,6 +114,26 @@ fn a_request_that_came_after_its_twins_unstored_receipt_neither_gets_it_nor_runs
         let replay = Reply::NotClaimed(Verdict::Completed(outcome));
         let reply = store.claim(waiting(of(2, 1), age_s * SECOND));
         assert_eq!(reply, if is_replayed { replay } else { REFUSED }, "{status}, {age_s} s");
+    }
+}
+
+#[test]
+fn a_response_that_is_too_large_to_store_keeps_its_meaning_on_the_way_to_the_session() {
+    for (status, starts_cooldown) in [(201, true), (303, true), (402, false)] {
+        let mut store = Store::new();
+        let Ticket { execution, fence, subject, .. } = run(&mut store, &cooling(1, 60, &[]));
+        let identity = Identity::of(&subject);
+        let kind = FinalKind::of(status, None);
+        let event = FilterEvent::Unstored(Unstored { execution, fence, status, kind, subject });
+        let event = Event::Filter { void_after: StoreTime(u64::MAX), event };
+        let sent = Operation { identity, event };
+
+        let received = decode_operation(encode_operation(sent.clone()).unwrap()).unwrap();
+        assert_eq!(received, sent);
+        assert_eq!(store.apply(&received.event), Reply::Reported);
+
+        let next = store.claim(cooling(2, 60, &[]));
+        assert_eq!(next == REFUSED, starts_cooldown, "{status}: {next:?}");
     }
 }
 

@@ -124,7 +124,7 @@ impl Placeholder {
     #[must_use]
     pub fn record_for(&self, claim: &Claim, now: StoreTime) -> Option<Record> {
         let mut subject = Subject { request_id: String::new(), ..claim.subject.clone() };
-        if subject.order.is_some() {
+        if subject.is_order() {
             // Do not copy the claim's key and path: another key, path or rule may have paid the
             // order. Even a refund's rule can find this record, under one of its previous names in
             // the store.
@@ -169,7 +169,9 @@ impl Record {
         }
         self.candidate = candidate;
 
-        self.subject.order = claim.subject.order.or(self.subject.order);
+        if let Some(order) = claim.subject.order() {
+            self.subject.move_to(Some(order));
+        }
         self.subject.scope = claim.subject.scope;
         self.subject.host.clone_from(&claim.subject.host);
         self.terms.held_ttl_us = self.terms.held_ttl_us.max(claim.terms.held_ttl_us);

@@ -25,7 +25,7 @@ pub(crate) fn give_older_result_its_kind(
 
     // Every filter that supported orders has set `shows_no_work`, so for an order, `false` means that
     // the service may have done some work.
-    let has_sign_of_work = subject.order.is_some() && !sealed.shows_no_work;
+    let has_sign_of_work = subject.is_order() && !sealed.shows_no_work;
     match (kind_by_status(sealed), by) {
         (FinalKind::Unclear, CompletedBy::Operator) => sealed.set_kind(wire::FinalKind::Declined),
         (FinalKind::Refused, CompletedBy::Execution(_)) if has_sign_of_work => {

@@ -79,7 +79,7 @@ pub(super) fn histories_of_orders(operations: &[Operation]) -> Vec<Name> {
     let mut names = Vec::new();
     for operation in operations {
         if let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event
-            && claim.subject.order.is_some()
+            && claim.subject.is_order()
         {
             names.extend(history_name(&claim.subject).map(Name));
         }

@@ -51,6 +51,7 @@ impl Basis {
             }
             FilterEvent::Renew(ticket) | FilterEvent::Complete { ticket, .. } => ticket.execution,
             FilterEvent::Fail(fail) => fail.execution,
+            FilterEvent::Unstored(response) => response.execution,
         };
 
         match owned.take(&name, execution) {

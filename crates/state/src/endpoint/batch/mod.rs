@@ -151,7 +151,7 @@ fn rejects_overlap(operation: &Operation, waiting: Waiting) -> bool {
     let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event else {
         return false;
     };
-    claim.subject.is_session && !claim.waited && waiting == Waiting::No
+    claim.subject.is_session() && !claim.waited && waiting == Waiting::No
 }
 
 /// Decodes one operation, and whether its client waits at the gateway for the key's outcome.

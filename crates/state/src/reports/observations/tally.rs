@@ -348,8 +348,7 @@ impl<'a> Tally<'a> {
         created_at: StoreTime,
         at: StoreTime,
     ) {
-        let Subject { namespace, rule, client, label, request_id, key, order, .. } =
-            subject.clone();
+        let Subject { namespace, rule, client, label, request_id, key, .. } = subject.clone();
 
         self.duplicates.push(Duplicate {
             identity: identity.to_hex(),
@@ -359,7 +358,7 @@ impl<'a> Tally<'a> {
             label,
             // In observe mode, the upstream got the client's own key. Store that key only if it
             // belongs to an order: any other key can decrypt its stored response.
-            upstream_key: if order.is_some() { key } else { String::new() },
+            upstream_key: if subject.is_order() { key } else { String::new() },
             request_id,
             earlier_request_id: None,
             created_at_us: created_at.0,

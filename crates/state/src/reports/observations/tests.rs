@@ -7,7 +7,7 @@ use latchkey_core::operation::{Claim, Fail, FailKind};
 use latchkey_core::record::journal::CannotTell;
 use latchkey_core::record::order::OrderDigest;
 use latchkey_core::record::{
-    ExecutionId, FinalKind, OnAmbiguous, Redirect, Sealed, Subject, Terms,
+    ExecutionId, FinalKind, OnAmbiguous, Redirect, Sealed, Subject, SubjectKind, Terms,
 };
 use latchkey_core::time::{SECOND_US, StoreTime};
 
@@ -163,7 +163,7 @@ fn payment(key: u8) -> ObservedRun {
         key: format!("key-{key}"),
         request_id: key.to_string(),
         label: "1001".to_owned(),
-        order: Some(OrderDigest([200; 32])),
+        kind: SubjectKind::order(OrderDigest([200; 32])),
         ..run.claim.subject
     };
     run

@@ -10,6 +10,7 @@ use latchkey_core::http::classify::{Meaning, Origin, UpstreamResponse, meaning};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::observe;
 use latchkey_core::operation::{Claim, Fail, FailKind};
+use latchkey_core::record::SubjectKind;
 use latchkey_core::record::journal::{CannotTell, ObservedRun};
 use latchkey_core::record::{FinalKind, Outcome, Sealed};
 use latchkey_core::request::cookies;
@@ -54,10 +55,9 @@ impl Exchange<'_> {
             return observation;
         };
 
-        if claim.subject.is_session {
+        if let SubjectKind::Session(session) = &mut claim.subject.kind {
             if let Some(secret) = secrets.first() {
-                claim.subject.session.get_or_insert_default().set_cookies =
-                    cookies::set_by(self.call.headers(), secret, self.ended_at);
+                session.set_cookies = cookies::set_by(self.call.headers(), secret, self.ended_at);
             }
             // The server takes equal content after a request that `ran` for a retry. A session's
             // next purchase has the same content, and must not look like one.

@@ -3,8 +3,8 @@
 use super::*;
 use crate::label::LabelledKey;
 use crate::label::second_success::{are_two_steps, second_successes};
-use crate::record::Record;
 use crate::record::order::{OrderDigest, is_uuid};
+use crate::record::{Record, SubjectKind};
 use crate::transition::tests::fixture::completed;
 
 /// The indices of the `records` that count as second payments. The first record has expired unless `has_first`.
@@ -57,9 +57,10 @@ fn two_orders_are_duplicates_only_if_their_uuids_differ_just_in_case() {
     ] {
         let mut orders = [1, 2].map(|_| answered(201).record.unwrap());
         let [first, second] = orders.each_mut().map(|order| &mut order.subject);
-        (first.label, first.order) = (label.to_owned(), Some(OrderDigest([1; 32])));
+        (first.label, first.kind) = (label.to_owned(), SubjectKind::order(OrderDigest([1; 32])));
         (second.label, second.rule) = (other_label, rule.to_owned());
-        second.lower_case_order = lower_case.map(|byte| Box::new(OrderDigest([byte; 32])));
+        let lower_case = lower_case.map(|byte| OrderDigest([byte; 32]));
+        second.kind = SubjectKind::Order { digest: second.order().unwrap(), lower_case };
         assert_eq!(alarms(&orders, true) == [1], is_listed, "{label} {rule}");
     }
 }

@@ -31,7 +31,7 @@ fn of_two_storage_names_that_point_at_each_other_the_lower_one_gets_the_record()
 
 #[test]
 fn a_pointer_to_a_record_is_extended_only_if_it_would_expire_first() {
-    let digest = order_claim(1, "a", 1, HOLD).subject.order.unwrap();
+    let digest = order_claim(1, "a", 1, HOLD).subject.order().unwrap();
     for kind in [PlaceholderKind::Moved(OLD), PlaceholderKind::Order { digest, identity: OLD }] {
         let short = Stored::Mark(Placeholder { until: START.plus(TTL), kind: kind.clone() });
         let extended = reserve(Some(&short), NEW, TTL, START).unwrap();

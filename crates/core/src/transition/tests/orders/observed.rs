@@ -7,7 +7,8 @@ use crate::budget::{Budget, Limits};
 use crate::http::classify::Meaning;
 use crate::record::attempts::{Call, Fate};
 use crate::record::journal::{CannotTell, ObservedRun, RUNS_MAX};
-use crate::record::{Strangers, Subject};
+use crate::record::session::SessionRequest;
+use crate::record::{Strangers, Subject, SubjectKind};
 use crate::transition::apply_to_placeholder;
 use crate::transition::observed::{self, Answer, Finding, News};
 use crate::transition::tests::fixture::{claim, subject};
@@ -431,7 +432,7 @@ fn in_observe_mode_a_409_after_an_attempt_that_may_still_run_is_not_a_final_resu
 #[test]
 fn a_login_sessions_record_in_observe_mode_keeps_the_latest_end_time_of_its_requests() {
     let of = |number| Claim {
-        subject: Subject { is_session: true, ..subject() },
+        subject: Subject { kind: SubjectKind::Session(SessionRequest::default()), ..subject() },
         ..key_claim(number, HOLD)
     };
     let (mut store, ended_at) = (Store::new(), START.plus(5 * SECOND));

@@ -14,9 +14,11 @@ mod operators;
 use std::collections::{HashSet, VecDeque};
 
 use crate::fixture::{SECOND, START, failure, outcome, session_claim};
-use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Reply, Ticket, Timing, Verdict};
+use crate::operation::{
+    Claim, Event, Fail, FailKind, FilterEvent, Reply, Ticket, Timing, Unstored, Verdict,
+};
 use crate::record::session::{CookieDigest, SessionRequest};
-use crate::record::{FinalKind, Record, Sealed};
+use crate::record::{FinalKind, Record, Sealed, SubjectKind};
 use crate::time::StoreTime;
 use crate::transition::{Env, apply};
 use crate::wire::{decode_record, encode_record};
@@ -27,6 +29,8 @@ const CARDS: [u8; 3] = [1, 2, 1];
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Work {
     Paid,
+    /// The receipt was too large to store, so no double click can get it.
+    PaidUnstored,
     Declined,
     NeverSent,
 }
@@ -103,8 +107,9 @@ impl World {
         let mut attempts = self.attempts.iter().flatten();
         let is_locked =
             attempts.clone().any(|other| other.end.is_none() && other.heard_at == self.now);
-        let may_pay_again = self.ended_with(Work::Paid).next().is_some()
-            && (setting.has_cooldown || waited && setting.changes_cookie);
+        let mut paid = self.ended_with(Work::Paid).chain(self.ended_with(Work::PaidUnstored));
+        let may_pay_again =
+            paid.next().is_some() && (setting.has_cooldown || waited && setting.changes_cookie);
         let answered = self.ended_with(Work::Paid).chain(self.ended_with(Work::Declined));
         let twin = answered.filter(|other| waited && CARDS[*other] == CARDS[number]).last();
         #[expect(clippy::wildcard_enum_match_arm, reason = "every other reply is wrong")]
@@ -127,9 +132,10 @@ impl World {
         assert!(is_right, "{number}, waited: {waited}, {setting:?}, has got {reply:?}: {self:#?}");
         if let Reply::Claimed(claimed) = reply {
             let mut ticket = claim.ticket(claimed);
-            if setting.changes_cookie {
-                ticket.subject.session.get_or_insert_default().set_cookies =
-                    vec![CookieDigest { name: 1, value: 0 }];
+            if setting.changes_cookie
+                && let SubjectKind::Session(session) = &mut ticket.subject.kind
+            {
+                session.set_cookies = vec![CookieDigest { name: 1, value: 0 }];
             }
             next.attempts[number] = Some(Attempt { ticket, heard_at: self.now, end: None });
         }
@@ -159,6 +165,13 @@ impl World {
             None => fail(FailKind::Ambiguous, Timing::TimedOut { listens_us: 60 * SECOND }),
             Some(Work::NeverSent) => fail(FailKind::NeverSent, Timing::InTime),
             Some(Work::Paid) => complete(FinalKind::Succeeded, 201),
+            Some(Work::PaidUnstored) => FilterEvent::Unstored(Unstored {
+                execution: ticket.execution,
+                fence: ticket.fence,
+                status: 201,
+                kind: FinalKind::Succeeded,
+                subject: ticket.subject.clone(),
+            }),
             Some(Work::Declined) => complete(FinalKind::Declined, 402),
         });
         let attempt = next.attempts[number].as_mut()?;
@@ -184,7 +197,13 @@ fn search(setting: Setting) -> usize {
             if world.attempts.iter().flatten().any(|other| other.heard_at == world.now) {
                 following.push(world.after_claim(number, true, setting));
             }
-            for work in [None, Some(Work::Paid), Some(Work::Declined), Some(Work::NeverSent)] {
+            for work in [
+                None,
+                Some(Work::Paid),
+                Some(Work::PaidUnstored),
+                Some(Work::Declined),
+                Some(Work::NeverSent),
+            ] {
                 following.extend(world.after_report(number, work));
             }
         }
