@@ -7,7 +7,7 @@ use latchkey_core::config::Rule;
 
 use super::budget::{Budget, REQUEST_STEPS};
 use super::listener::{Listener, Probed, Request, RouteVerdict, VirtualHost};
-use super::upstream::Rewrite;
+use super::path_rewrite::Rewrite;
 use crate::node::Node;
 use crate::read::{Gateway, lb_endpoints};
 

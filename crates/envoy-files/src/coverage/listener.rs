@@ -13,7 +13,7 @@ use latchkey_core::config::{Host, NO_RULE, Rule, Target, plain_host};
 
 use super::budget::{Budget, FAILED_SEARCH_STEPS, PATTERN_BYTE_STEPS, REQUEST_STEPS};
 use super::host_text;
-use super::upstream::Rewrite;
+use super::path_rewrite::Rewrite;
 use crate::change::Version;
 use crate::finding::route_list::Coverage;
 use crate::node::Node;

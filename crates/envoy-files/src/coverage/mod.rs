@@ -11,9 +11,10 @@ pub(crate) mod filters;
 mod forwarding;
 mod listener;
 mod listing;
+mod path_rewrite;
+mod path_sources;
 mod rewritten;
 mod unreached;
-mod upstream;
 
 use latchkey_core::config::{Host, Match, PathMatch, Rule};
 

@@ -7,7 +7,7 @@ use latchkey_core::config::{PathMatch, Rule};
 
 use super::listener::{Listener, Probed, Request, forwarding};
 use super::listing::coverage;
-use super::upstream::Rewrite;
+use super::path_rewrite::Rewrite;
 use super::{has_method, has_path, path_text};
 use crate::finding::Findings;
 use crate::finding::route_list::Coverage;

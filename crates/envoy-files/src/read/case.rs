@@ -3,7 +3,8 @@
 
 use latchkey_core::config::{Config, PathMatch, Rule};
 
-use super::routes::{RULE, Route, Traffic};
+use super::RULE;
+use super::routes::{Route, Traffic};
 use super::{Dots, Filter, Gateway, Guard, HTTP_2, Manager, is_generated, protocol};
 use crate::finding::Place;
 

@@ -12,7 +12,6 @@ use std::rc::Rc;
 use latchkey_core::config::PathMatch;
 
 use super::matcher::{plain_start, start_of_template};
-use super::routes::{RoutePosition, RoutesQuery};
 use super::starts::{Starts, in_order, start_of_regex};
 use super::{Gateway, Matcher, RULE};
 use crate::node::{Node, NodeId};
@@ -24,6 +23,20 @@ pub(super) struct Index {
     hosts: Memo<NodeId, Rc<HostIndex>>,
     equal_values: Memo<[NodeId; 2], bool>,
     pub(super) routes: Memo<RoutesQuery, Rc<[RoutePosition]>>,
+}
+
+/// All that the routes of a rule's requests depend on.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct RoutesQuery {
+    pub(super) manager: NodeId,
+    pub(super) traffic: String,
+}
+
+/// A route's place in its table.
+#[derive(Clone, Copy)]
+pub(super) struct RoutePosition {
+    pub(super) host: usize,
+    pub(super) route: usize,
 }
 
 /// The results of a function, by its argument.

@@ -49,7 +49,7 @@ pub(crate) use hosts::VirtualHosts;
 use index::Index;
 pub(crate) use manager::{Manager, is_set};
 pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
-pub(crate) use routes::{RULE, Route, Traffic, draws_cluster};
+pub(crate) use routes::{Route, Traffic, draws_cluster};
 pub(crate) use routing::{Choice, Handling, Routing, RuleIndex, handling, handlings};
 pub(crate) use script::plain_code;
 pub(crate) use spellings::Dots;
@@ -57,6 +57,9 @@ pub(crate) use starts::{Starts, in_order, start_of_regex};
 
 /// The cluster of the internal listener, for rules that name none.
 pub(crate) const EXECUTE_CLUSTER: &str = "latchkey_execute";
+
+/// The metadata with which a route names its rule.
+pub(crate) const RULE: &str = "metadata.filter_metadata.latchkey.rule";
 
 /// The variable with the server's token, if the rules name no other.
 pub(crate) const TOKEN: &str = "LATCHKEY_TOKEN";

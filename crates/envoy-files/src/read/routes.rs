@@ -5,12 +5,10 @@ use std::collections::BTreeSet;
 
 use latchkey_core::config::{NO_RULE, PathMatch, Rule};
 
-use super::index::HostIndex;
-use super::{Filter, Gateway, Manager, Matcher, Node, Overlap, VirtualHosts, in_order, overlap};
-use crate::node::NodeId;
-
-/// The metadata with which a route names its rule.
-pub(crate) const RULE: &str = "metadata.filter_metadata.latchkey.rule";
+use super::index::{HostIndex, RoutePosition, RoutesQuery};
+use super::{
+    Filter, Gateway, Manager, Matcher, Node, Overlap, RULE, VirtualHosts, in_order, overlap,
+};
 
 /// A route and its parents.
 #[derive(Clone)]
@@ -32,20 +30,6 @@ pub(crate) struct Traffic<'a> {
     is_before_filter: bool,
     /// Empty for any path.
     paths: &'a [PathMatch],
-}
-
-/// All that the routes of some [`Traffic`] depend on.
-#[derive(PartialEq, Eq, Hash)]
-pub(super) struct RoutesQuery {
-    manager: NodeId,
-    traffic: String,
-}
-
-/// A route's place in its table.
-#[derive(Clone, Copy)]
-pub(super) struct RoutePosition {
-    host: usize,
-    route: usize,
 }
 
 impl<'a> Traffic<'a> {
