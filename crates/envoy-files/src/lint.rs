@@ -798,9 +798,10 @@ lints! {
         => "Choose a realm with which no old name begins. If callers choose their own names, end it \
             with some random letters.";
     ClientFilterChanged = ("client-filter-changed", Note):
-        "Keys are stored under the client's name. If a changed script, claim or list of API keys \
-         gives a caller another name, that caller's retries run again."
-        => "Leave the header as it is, and [write the new names into a second \
+        "Keys are stored under the client's name. If a changed filter gives a caller another name, \
+         that caller's retries run again. The check does not judge what the change does."
+        => "If each caller keeps its name, you do not need to change anything. Otherwise leave the \
+            header as it is, and [write the new names into a second \
             one](changes.md#change-what-sets-a-header).";
     ChangeNotJudged = ("change-not-judged", Warning):
         "The check cannot tell whether this change keeps the stored keys."

@@ -1,11 +1,12 @@
-//! `latchkey check --against`: reports a change of the filters that write clients' names into a
-//! header. The rule then stays the same, but keys are stored under these names.
+//! `latchkey check --against`: reports that a filter before Latchkey has changed, if a header names
+//! the clients. The filter may now write other names, and keys are stored under these names. What
+//! the change does is for the user to judge.
 
 use std::collections::BTreeSet;
 
 use latchkey_core::config::{ClientName, ClientRule, Rule, RuleMode};
 
-use super::header_writers::Writers;
+use super::earlier_filters::{EarlierFilters, Spelling};
 use super::{Lint, Report, Version, requests};
 use crate::read::{Guard, Traffic};
 
@@ -14,6 +15,10 @@ pub(super) fn check(report: &mut Report<'_>) {
     let headers: BTreeSet<_> =
         old.config.rules.iter().flat_map(Rule::clients).filter_map(header_of).collect();
 
+    let is_dump = |version: &Version<'_>| version.gateway.is_some_and(|gateway| gateway.is_dump);
+    let spelling =
+        if is_dump(old) == is_dump(new) { Spelling::Same } else { Spelling::FileAndDump };
+
     for header in headers {
         // Other findings report a rule that begins or stops to use the header.
         if rules_with(old, header).is_empty() || rules_with(new, header).is_empty() {
@@ -21,14 +26,14 @@ pub(super) fn check(report: &mut Report<'_>) {
         }
 
         let gaps = &mut report.found.not_compared;
-        let pairs = writers_before_and_after(old, new, header, gaps);
-        let unseen = pairs.iter().flatten().flat_map(|writers| &writers.unseen);
-        gaps.extend(unseen.cloned());
+        let pairs = filters_before_and_after(old, new, header, gaps);
+        gaps.extend(pairs.iter().flatten().flat_map(EarlierFilters::gaps).map(str::to_owned));
 
-        if pairs.iter().any(|[before, after]| after.renames(before)) {
+        let changed = pairs.iter().find_map(|[before, after]| after.first_change(before, spelling));
+        if let Some(filter) = changed {
             let what = format!(
-                "retries run again, unless each client keeps its name. You change a filter that \
-                 may set `{header}`"
+                "the filter `{filter}` before Latchkey has changed. If a client now gets another \
+                 `{header}`, its retries run again"
             );
             let instead = format!(
                 "no change if each caller gets the same `{header}` as before. Otherwise leave that \
@@ -53,14 +58,14 @@ fn rules_with<'a>(version: &'a Version<'_>, header: &str) -> Vec<&'a Rule> {
     version.config.rules.iter().filter(|rule| uses(rule, header)).collect()
 }
 
-/// What has written `header` for each kind of request, and what writes it now. Adds to `gaps` what
-/// the documents lack.
-fn writers_before_and_after<'a>(
+/// The old and the new filters for each kind of request whose client `header` names. Adds to `gaps`
+/// what the documents lack.
+fn filters_before_and_after<'a>(
     old: &'a Version<'a>,
     new: &'a Version<'a>,
     header: &str,
     gaps: &mut BTreeSet<String>,
-) -> Vec<[Writers; 2]> {
+) -> Vec<[EarlierFilters<'a>; 2]> {
     let (Some(old_guard), Some(new_guard)) = (&old.guard, &new.guard) else {
         gaps.insert(format!(
             "the filters that set `{header}`. Pass Envoy's new file as `--envoy`, and its old file \
@@ -74,14 +79,14 @@ fn writers_before_and_after<'a>(
         gaps.insert(
             "the filters' settings on routes, because a document has no route for the rule".into(),
         );
-        return vec![[old_guard, new_guard].map(|guard| Writers::of(guard, None, header))];
+        return vec![[old_guard, new_guard].map(|guard| EarlierFilters::of(guard, None))];
     }
 
     // If the routes differ, it matters which one a request takes.
     if before.len() > 1 || after.len() > 1 {
         let routes = requests::routes_before_and_after(old, new, |rule| uses(rule, header));
         if let Some(routes) = routes {
-            let read = |guard, route| Writers::of(guard, Some(route), header);
+            let read = |guard, route| EarlierFilters::of(guard, Some(route));
             return routes
                 .iter()
                 .map(|[from, to]| [read(old_guard, from), read(new_guard, to)])
@@ -91,22 +96,26 @@ fn writers_before_and_after<'a>(
     }
 
     // Pair them in the order of their routes. One without a partner counts as changed.
-    let nth = |all: &[Writers], at: usize| all.get(at).cloned().unwrap_or_default();
+    let nth = |all: &[EarlierFilters<'a>], at: usize| all.get(at).cloned().unwrap_or_default();
     (0..before.len().max(after.len())).map(|at| [nth(&before, at), nth(&after, at)]).collect()
 }
 
-/// The distinct writers on the routes of the rules that use `header`. Empty if the document does
-/// not have these routes.
-fn on_routes<'a>(version: &'a Version<'a>, guard: &Guard<'a>, header: &str) -> Vec<Writers> {
+/// The distinct lists of filters on the routes of the rules that use `header`. Empty if the document
+/// does not have these routes.
+fn on_routes<'a>(
+    version: &'a Version<'a>,
+    guard: &Guard<'a>,
+    header: &str,
+) -> Vec<EarlierFilters<'a>> {
     let Some(gateway) = version.gateway else { return Vec::new() };
 
     let mut distinct = Vec::new();
     for rule in rules_with(version, header) {
         let routes = gateway.routes(guard.manager, Traffic::before(rule));
         for route in routes.iter().filter(|route| route.forwards() && route.runs(guard.filter())) {
-            let writers = Writers::of(guard, Some(route), header);
-            if !distinct.contains(&writers) {
-                distinct.push(writers);
+            let filters = EarlierFilters::of(guard, Some(route));
+            if !distinct.contains(&filters) {
+                distinct.push(filters);
             }
         }
     }

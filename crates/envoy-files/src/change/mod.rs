@@ -6,7 +6,7 @@
 
 mod client_header;
 mod clients;
-mod header_writers;
+mod earlier_filters;
 mod naming;
 mod orders;
 mod parts;
@@ -53,7 +53,7 @@ pub(crate) fn check(
 }
 
 /// [`check`] for an `old` whose kind is known. Sets `found.keeps_keys` if the comparison adds no
-/// error and no warning, and no filter that names clients has changed.
+/// error and no warning, and no filter that may name clients has changed.
 pub(crate) fn compare(
     filter: Option<&Document>,
     envoy: Option<&Source>,

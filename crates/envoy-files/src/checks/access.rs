@@ -5,7 +5,7 @@
 
 use latchkey_core::config::{ClientName, MissingClient, PathMatch, Rule};
 
-use super::identity::{KNOWN, Proof, Uncovered, has_payload, jwt_required, uncovered};
+use super::identity::{NEVER_AUTHENTICATE, Proof, Uncovered, has_payload, jwt_required, uncovered};
 use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
 use crate::read::{Filter, RULE, Route};
@@ -153,10 +153,10 @@ fn unauthenticated_path(
     case.routes(rule).into_iter().find(is_open).map(|route| route.node.path().to_owned())
 }
 
-/// Whether the filter may authenticate callers. `KNOWN` has the types that never do. Scripts and
-/// unknown filters of the user count, because this check cannot see what they do.
+/// Whether the filter may authenticate callers. Scripts and unknown filters of the user count,
+/// because this check cannot see what they do.
 fn may_authenticate(filter: &Filter<'_>) -> bool {
-    let is_opaque = !KNOWN.contains(&filter.kind) && !filter.mutates_headers();
+    let is_opaque = !NEVER_AUTHENTICATE.contains(&filter.kind) && !filter.mutates_headers();
     is_authentication(filter) || (is_opaque && filter.is_from_user())
 }
 

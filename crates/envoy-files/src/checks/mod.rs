@@ -31,9 +31,9 @@ use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
 pub(crate) use self::buffers::{BUFFER, BUFFER_DEFAULT_BYTES, ROUTE_BUFFERS, route_buffer_bytes};
 pub(crate) use self::identity::{
-    CERTIFICATE_HEADER, DECLARE, EARLY, SAME_CLIENTS, SET_BY, collect, computes_names,
-    declared_proxy, headers_to_remove, is_always_removed, is_removed_early, is_written_by_filter,
-    may_remove, may_use_header, names, removal_of, removed_by_us,
+    CERTIFICATE_HEADER, DECLARE, EARLY, NEVER_AUTHENTICATE, SAME_CLIENTS, SET_BY, declared_proxy,
+    headers_to_remove, is_always_removed, is_removed_early, is_written_by_filter, removal_of,
+    removed_by_us,
 };
 pub(crate) use self::listening::{listening_max_that_fits, listening_room};
 pub(crate) use self::order::is_authentication;

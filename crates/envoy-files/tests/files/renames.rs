@@ -1,10 +1,11 @@
 //! `latchkey check --against`, for changes that give clients other names.
 
-use latchkey_envoy_files::human;
+use latchkey_envoy_files::{IntoRequest, human};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, filter, ids, remove};
 use crate::changes::{compare, config, fixed};
+use crate::into::{envoy, run, with_rules};
 
 const NEW_SOURCE: &str = "client-source-changed";
 const NEW_REALM: &str = "realm-added";
@@ -102,11 +103,11 @@ fn is_reported(old: &Bootstrap, new: &Bootstrap) -> bool {
 }
 
 #[test]
-fn a_change_of_a_script_is_reported_only_if_it_names_the_clients_of_an_enforcing_rule() {
+fn a_change_of_a_script_is_reported_whatever_it_writes_unless_the_rule_only_observes() {
     for (header, mode, expected) in [
         ("x-client-id", "enforce", true),
         ("x-client-id", "observe", false),
-        ("x-other", "enforce", false),
+        ("x-other", "enforce", true),
     ] {
         let [old, new] = ["id", "login"].map(|field| {
             let mut envoy = with_script(&script(header, field), &Value::Null);
@@ -150,9 +151,6 @@ fn a_script_counts_as_changed_wherever_the_file_chooses_its_code_or_parameters()
 
     let with_version = |version| of_route(json!({ "filter_context": { "version": version } }));
     assert!(is_reported(&with_version("1.1"), &with_version("1.10")));
-
-    // The same code in another place.
-    assert!(!is_reported(&of_route(Value::Null), &of_route(json!({ "name": "id" }))));
 }
 
 #[test]
@@ -243,10 +241,6 @@ fn a_script_that_loads_other_code_may_set_the_clients_header() {
             json!([{ "remove": "x-login" }]);
 
         assert_eq!(envoy.ids(), [""; 0], "{loader}");
-        assert!(
-            human(&compare(&envoy.0, &envoy.0)).contains("Lua code in other files"),
-            "{loader}"
-        );
     }
 }
 
@@ -256,20 +250,6 @@ fn two_words_in_a_comment_are_no_loader() {
     let mut envoy = with_filter("lua.v3.Lua", &json!({ "inline_code": code }), &Value::Null);
     envoy.rule(|rule| rule["client"] = json!({ "header": "x-login" }));
     assert_eq!(envoy.ids(), ["client-forgeable"]);
-}
-
-#[test]
-fn words_in_a_script_that_only_look_like_a_loader_are_no_reason_for_a_note() {
-    let [old, new] = ["1", "2"].map(|number| {
-        with_script(
-            &script(
-                "x-other",
-                &format!("payload({number}, pcall(load_flags)) --[[ required under load, too ]]"),
-            ),
-            &Value::Null,
-        )
-    });
-    assert!(!is_reported(&old, &new));
 }
 
 #[test]
@@ -283,25 +263,6 @@ fn only_the_filters_are_compared_if_one_document_lacks_its_routes() {
         assert_eq!(is_reported(&with_file("a.lua"), &without_routes), expected, "{name}");
         let found = latchkey_envoy_files::json(&compare(&with_file("a.lua").0, &without_routes.0));
         assert!(found.contains("has no route for the rule"), "{found}");
-    }
-}
-
-#[test]
-fn another_claim_or_value_for_the_clients_header_is_reported() {
-    for (header, expected) in [("X-Client-Id", true), ("x-other", false)] {
-        let [old, new] = ["sub", "email"].map(|claim| {
-            let copies = json!([{ "header_name": header, "claim_name": claim }]);
-            let settings = json!({ "providers": { "login": { "claim_to_headers": copies } } });
-            with_filter("jwt_authn.v3.JwtAuthentication", &settings, &Value::Null)
-        });
-        assert_eq!(is_reported(&old, &new), expected, "a claim in {header}");
-
-        let [old, new] = ["%DOWNSTREAM_PEER_SUBJECT%", "%DOWNSTREAM_PEER_URI_SAN%"].map(|value| {
-            let append = json!({ "append": { "header": { "key": header, "value": value } } });
-            let settings = json!({ "mutations": { "request_mutations": [append] } });
-            with_filter("header_mutation.v3.HeaderMutation", &settings, &Value::Null)
-        });
-        assert_eq!(is_reported(&old, &new), expected, "a value in {header}");
     }
 }
 
@@ -322,77 +283,177 @@ fn each_provider_has_its_own_claim() {
     assert!(is_reported(&old, &new) && is_reported(&new, &old));
 }
 
-#[test]
-fn a_mutation_changes_with_its_action_and_with_each_header_that_it_reads() {
-    let with = |action: Value, fallback: &str| {
-        let header = json!({ "key": "x-client-id", "value": "%REQ(x-org?x-user)%" });
-        let list = json!([
-            { "append": { "header": { "key": "x-user", "value": fallback } } },
-            { "append": { "header": header, "append_action": action } },
-        ]);
-        let settings = json!({ "mutations": { "request_mutations": list } });
-        with_filter("header_mutation.v3.HeaderMutation", &settings, &Value::Null)
-    };
-    let old = with(Value::Null, "a");
-
-    assert!(is_reported(&old, &with(json!("ADD_IF_ABSENT"), "a")));
-    assert!(is_reported(&old, &with(Value::Null, "b")));
-    assert!(!is_reported(&old, &with(json!("APPEND_IF_EXISTS_OR_ADD"), "a")));
-
-    let removing = |removal: Value| {
-        let mut envoy = old.clone();
-        let list = envoy.manager(0, "http_filters.0.typed_config.mutations.request_mutations");
-        list.as_array_mut().unwrap().insert(0, removal);
-        envoy
-    };
-    let [org, user, other] =
-        ["x-org", "x-user", "x-other"].map(|name| removing(json!({ "remove": name })));
-    let by_prefix = json!({ "remove_on_match": { "key_matcher": { "prefix": "x-client-" } } });
-    assert!(is_reported(&old, &org) && is_reported(&org, &user));
-    assert!(is_reported(&old, &removing(by_prefix)));
-    assert!(!is_reported(&old, &other));
+fn with_mutations(list: &Value) -> Bootstrap {
+    let settings = json!({ "mutations": { "request_mutations": list } });
+    with_filter("header_mutation.v3.HeaderMutation", &settings, &Value::Null)
 }
 
 #[test]
-fn a_routes_mutation_reads_what_the_filters_own_list_has_written() {
-    let setting = |key: &str, value: &str| {
-        let append = json!({ "append": { "header": { "key": key, "value": value } } });
-        json!({ "mutations": { "request_mutations": [append] } })
+fn each_change_of_a_mutation_is_reported() {
+    let append = |key: &str, value: &str, action: Option<&str>| json!({ "append": { "header": { "key": key, "value": value }, "append_action": action } });
+    let user = append("x-user", "a", None);
+    let name = append("x-client-id", "%REQ(x-org?x-user)%", None);
+    let lists = [
+        json!([user, name]),
+        json!([name, user]),
+        json!([append("x-user", "b", None), name]),
+        json!([user, append("x-client-id", "%DOWNSTREAM_PEER_SUBJECT%", None)]),
+        json!([user, append("x-client-id", "%REQ(x-org?x-user)%", Some("ADD_IF_ABSENT"))]),
+        json!([{ "remove": "x-org" }, user, name]),
+        json!([{ "remove_on_match": { "key_matcher": { "prefix": "x-client-" } } }, user, name]),
+    ];
+
+    let old = with_mutations(&lists[0]);
+    for (position, list) in lists.iter().enumerate() {
+        assert_eq!(is_reported(&old, &with_mutations(list)), position > 0, "{list}");
+    }
+}
+
+#[test]
+fn the_note_names_the_filter_that_was_added_removed_moved_or_edited() {
+    let with_filters = |scripts: &[(&str, &str)]| {
+        let mut envoy = Bootstrap::new();
+        for (name, field) in scripts.iter().rev() {
+            let mut lua = filter(name, "lua.v3.Lua");
+            lua["typed_config"]["default_source_code"] = script("x-user", field);
+            envoy.filters(0).insert(0, lua);
+        }
+        envoy.0
     };
-    let own = setting("x-client-id", "%REQ(x-user)%");
-    let [old, new] = ["a", "b"].map(|user| {
-        with_filter("header_mutation.v3.HeaderMutation", &setting("x-user", user), &own)
-    });
-    assert!(is_reported(&old, &new));
+
+    let (first, second) = (("first", "id"), ("second", "id"));
+    for (scripts, changed) in [
+        (&[first, ("added", "id"), second][..], "added"),
+        (&[second], "first"),
+        (&[second, first], "second"),
+        (&[first, ("second", "login")], "second"),
+    ] {
+        let text = human(&compare(&with_filters(&[first, second]), &with_filters(scripts)));
+        let note = format!("note[{FILTER}]: the filter `{changed}` before Latchkey has changed");
+        assert!(text.contains(&note), "{text}");
+    }
+}
+
+#[test]
+fn a_later_filter_and_one_that_never_names_clients_are_no_change() {
+    let old = Bootstrap::new();
+    for (position, kind) in
+        [(0, "cors.v3.Cors"), (0, "local_ratelimit.v3.LocalRateLimit"), (2, "lua.v3.Lua")]
+    {
+        let mut new = old.clone();
+        new.filters(0).insert(position, filter("added", kind));
+        assert!(!is_reported(&old, &new), "{kind}");
+    }
+}
+
+#[test]
+fn our_own_filters_are_no_change_when_they_are_added_or_upgraded() {
+    let rules = {
+        let client = json!({ "header": "x-user" });
+        let rule = json!({ "paths": ["/v1/payments"], "client": client });
+        with_rules(&json!({ "rules": [rule] }).to_string())
+    };
+    let mut own = envoy();
+    own.filters(0)[0] = filter("login", "lua.v3.Lua");
+    own.filters(0)[0]["typed_config"]["default_source_code"] = script("x-user", "id");
+    let current = Bootstrap(serde_json::from_str(&run(&own, &rules).unwrap().text).unwrap());
+
+    let is_helper = |filter: &Value| filter["name"].as_str().unwrap().starts_with("latchkey_");
+    let mut without_helpers = current.clone();
+    without_helpers.filters(0).retain(|filter| !is_helper(filter));
+    assert_ne!(without_helpers.0, current.0);
+    assert!(!is_reported(&without_helpers, &current));
+
+    for name in ["latchkey_carry", "latchkey_context_save"] {
+        let [old, new] = ["1", "2"].map(|version| {
+            let mut helper = filter(name, "lua.v3.Lua");
+            helper["typed_config"]["default_source_code"] = script("latchkey-context", version);
+            let mut envoy = current.clone();
+            envoy.filters(0).insert(1, helper);
+            envoy
+        });
+        assert!(!is_reported(&old, &new) && !is_reported(&current, &new), "{name}");
+    }
+
+    let upgrade = run(&without_helpers, &IntoRequest::default()).unwrap();
+    assert!(upgrade.text.contains("latchkey_route") && !ids(&upgrade.findings).contains(&FILTER));
+}
+
+/// What a running Envoy shows of this file, whose settings the caller has spelled as Envoy does.
+fn dumped(file: &Bootstrap) -> Bootstrap {
+    let listeners = file.0["static_resources"]["listeners"].as_array().unwrap();
+    let listeners = listeners.iter().map(|listener| json!({ "listener": listener }));
+    Bootstrap(json!({ "configs": [{
+        "@type": "type.googleapis.com/envoy.admin.v3.ListenersConfigDump",
+        "static_listeners": Vec::from_iter(listeners),
+    }] }))
 }
 
 #[test]
 fn a_file_equals_its_dump_although_envoy_spells_it_differently() {
-    let with_route = |header: Value, number: Value| {
+    let with = |settings: &Value| with_filter("ext_authz.v3.ExtAuthz", settings, &Value::Null);
+    let file = with(&json!({
+        "grpcService": { "timeout": "0.5s", "initial_metadata": [] },
+        "failure_mode_allow": false,
+        "stat_prefix": "",
+        "limit": 7,
+        "secret": { "inline_string": "a" },
+    }));
+    let dump = json!({
+        "grpc_service": { "timeout": "0.500s" },
+        "limit": "7",
+        "secret": { "inline_string": "[redacted]" },
+    });
+    assert!(!is_reported(&dumped(&with(&dump)), &file));
+    assert!(is_reported(&with(&dump), &file), "two files must be equal as they are written");
+
+    for (field, value) in [
+        ("grpc_service", json!({ "timeout": "0.600s" })),
+        ("failure_mode_allow", json!(true)),
+        ("limit", json!("8")),
+        ("allow_missing", json!({})),
+    ] {
+        let mut other = dump.clone();
+        other[field] = value;
+        assert!(is_reported(&dumped(&with(&other)), &file), "{field}");
+    }
+}
+
+#[test]
+fn a_scripts_parameters_must_equal_those_of_a_dump_exactly() {
+    let with = |context: &Value| {
+        with_script(&script("x-client-id", "id"), &json!({ "filter_context": context }))
+    };
+    let context = json!({ "userId": 2, "strip": false });
+    let dump = dumped(&with(&context));
+    assert!(!is_reported(&dump, &with(&context)));
+
+    for other in [
+        json!({ "userId": 2 }),
+        json!({ "user_id": 2, "strip": false }),
+        json!({ "userId": "2", "strip": false }),
+        json!({ "userId": 2.0, "strip": false }),
+    ] {
+        assert!(is_reported(&dump, &with(&other)), "{other}");
+    }
+}
+
+#[test]
+fn a_routes_condition_equals_that_of_its_dump() {
+    let with_route = |header: Value| {
         let mut envoy = with_script(&script("x-client-id", "id"), &Value::Null);
-        let mut route = envoy.manager(0, "route_config.virtual_hosts.0.routes.0").clone();
-        route["match"]["headers"] = json!([header]);
-        let own = json!({ "name": "login", "filter_context": { "a": number } });
-        route["typed_per_filter_config"] = json!({ "ask": own });
-        let routes = envoy.manager(0, "route_config.virtual_hosts.0.routes");
-        routes.as_array_mut().unwrap().insert(0, route);
+        let route = add_route(&mut envoy, &json!({ "prefix": "/", "headers": [header] }));
+        route["typed_per_filter_config"] = json!({ "ask": { "name": "login" } });
         envoy
     };
-    let written =
-        json!({ "name": "x-app", "stringMatch": { "exact": "a" }, "invert_match": false });
-    let file = with_route(written, json!(0.5));
-    let dumped = |app| json!({ "name": "x-app", "string_match": { "exact": app } });
+    let file = with_route(
+        json!({ "name": "x-app", "stringMatch": { "exact": "a" }, "invert_match": false }),
+    );
+    let dump =
+        |app| dumped(&with_route(json!({ "name": "x-app", "string_match": { "exact": app } })));
 
-    assert!(!is_reported(&with_route(dumped("a"), json!("0.5")), &file));
-    assert!(is_reported(&with_route(dumped("b"), json!("0.5")), &file));
-
-    // How a script prints a whole decimal depends on the file's format.
-    let whole = with_route(dumped("a"), json!(2.0));
-    for other in [json!(2), json!("2.0")] {
-        assert!(is_reported(&with_route(dumped("a"), other), &whole));
-    }
-    assert!(human(&compare(&whole.0, &whole.0)).contains("Not compared: how a script prints"));
-    assert!(!human(&compare(&file.0, &file.0)).contains("Not compared"));
+    assert!(!is_reported(&dump("a"), &file));
+    assert!(is_reported(&dump("b"), &file));
 }
 
 fn with_keys(keys: &[(&str, &str)]) -> Bootstrap {
@@ -403,13 +464,14 @@ fn with_keys(keys: &[(&str, &str)]) -> Bootstrap {
 }
 
 #[test]
-fn api_keys_are_reported_only_if_a_client_may_get_another_name() {
+fn each_change_of_the_api_keys_is_reported() {
     let old = with_keys(&[("k1", "ann"), ("k2", "bob")]);
     for (keys, expected) in [
         (&[("k1", "bob"), ("k2", "ann")][..], true),
         (&[("k1", "ann"), ("k3", "robert")], true),
-        (&[("k1", "ann"), ("k3", "bob"), ("k4", "zed")], false),
-        (&[("k2", "bob")], false),
+        (&[("k1", "ann"), ("k3", "bob"), ("k4", "zed")], true),
+        (&[("k2", "bob")], true),
+        (&[("k1", "ann"), ("k2", "bob")], false),
     ] {
         assert_eq!(is_reported(&old, &with_keys(keys)), expected, "{keys:?}");
     }
@@ -441,70 +503,19 @@ fn another_kind_of_login_is_reported() {
 }
 
 #[test]
-fn a_name_is_followed_through_the_headers_that_a_script_reads() {
-    for (copied, expected) in [("x-user", true), ("x-other", false)] {
-        let with_first = |first: Value| {
-            let mut envoy =
-                with_script(&script("x-client-id", "r:headers():get('X-User')"), &Value::Null);
-            envoy.filters(0).insert(0, first);
-            envoy
-        };
-
-        let [old, new] = ["sub", "email"].map(|claim| {
-            let mut jwt = filter("first", "jwt_authn.v3.JwtAuthentication");
-            let copies = json!([{ "header_name": copied, "claim_name": claim }]);
-            jwt["typed_config"]["providers"] = json!({ "login": { "claim_to_headers": copies } });
-            with_first(jwt)
-        });
-        assert_eq!(is_reported(&old, &new), expected, "a claim in {copied}");
-
-        let [old, new] = ["id", "login"].map(|field| {
-            let mut lua = filter("first", "lua.v3.Lua");
-            lua["typed_config"]["default_source_code"] = script(copied, field);
-            with_first(lua)
-        });
-        assert_eq!(is_reported(&old, &new), expected, "a script for {copied}");
-
-        let [old, new] = ["x-trace", copied].map(|removed| {
-            let mut lua = filter("first", "lua.v3.Lua");
-            let code = format!("function envoy_on_request(r) r:headers():remove('{removed}') end");
-            lua["typed_config"]["inline_code"] = json!(code);
-            with_first(lua)
-        });
-        assert_eq!(is_reported(&old, &new), expected, "a removal of {copied}");
-    }
-}
-
-#[test]
 fn the_verdict_lists_what_it_could_not_compare() {
     let keys = with_keys(&[("k1", "ann")]).0;
-    let dump = with_keys(&[("[redacted]", "[redacted]")]).0;
+    let dump = dumped(&with_keys(&[("[redacted]", "[redacted]")])).0;
     let file = with_script(&json!({ "filename": "a.lua" }), &Value::Null).0;
-    let service =
-        with_filter("ext_authz.v3.ExtAuthz", &json!({ "grpc_service": {} }), &Value::Null).0;
-    let reading = |name| {
-        with_script(&script("x-client-id", &format!("r:headers():get({name})")), &Value::Null)
-    };
-    let computing = reading("USER").0;
-
-    let mut authz = filter("authz", "ext_authz.v3.ExtAuthz");
-    let upstream = json!({ "allowed_upstream_headers": { "patterns": [{ "exact": "x-user" }] } });
-    authz["typed_config"]["http_service"] = json!({ "authorization_response": upstream });
-    let mut through_script = reading("'x-user'");
-    through_script.filters(0).insert(0, authz);
-    let through_script = through_script.0;
 
     for (old, new, gap) in [
-        (&dump, &keys, "the clients of API keys"),
-        (&file, &file, "Lua code in other files"),
-        (&service, &service, "what the filter `ask` may contribute"),
-        (&computing, &computing, "the headers that the filter `ask` may use"),
-        (&through_script, &through_script, "what the filter `authz` may contribute"),
+        (&dump, &keys, "secrets such as API keys"),
+        (&file, &file, "what the filters before Latchkey get from files and services"),
         (&config(""), &config(""), "the filters that set `x-a`"),
     ] {
         let found = compare(old, new);
         assert!(human(&found).contains(&format!("Not compared: {gap}")), "{}", human(&found));
         assert!(latchkey_envoy_files::json(&found).contains(gap), "{gap}");
     }
-    assert!(!human(&compare(&keys, &keys)).contains("Not compared"));
+    assert!(!human(&compare(&keys, &keys)).contains("secrets"));
 }

@@ -21,10 +21,8 @@ pub(crate) use self::incoming::{
     EARLY, headers_to_remove, is_always_removed, is_removed_early, is_written_by_filter,
     removal_of, removed_by_us,
 };
-pub(crate) use self::opaque::{collect, computes_names, names};
 use self::proxy::proxy_that_sets;
 pub(crate) use self::proxy::{SET_BY, declared_proxy};
-pub(crate) use self::removed::may_remove;
 pub(super) use self::sources::Sources;
 pub(crate) use self::sources::{DECLARE, SAME_CLIENTS};
 pub(super) use self::tokens::{Uncovered, has_payload, jwt_required, uncovered};
@@ -42,8 +40,8 @@ pub(crate) const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 /// The example API keys of `deploy/envoy.yaml`, which anybody can read.
 const PUBLIC_KEYS: [&str; 2] = ["acme-demo-key", "globex-demo-key"];
 
-/// Filters that never set a client's name.
-pub(super) const KNOWN: [&str; 14] = [
+/// Types of filters that never set or verify a client's name.
+pub(crate) const NEVER_AUTHENTICATE: [&str; 14] = [
     "Cors",
     "RBAC",
     "HealthCheck",
@@ -287,20 +285,13 @@ fn proof(filter: &Filter<'_>, route: Option<&Route<'_>>, header: &str, rule: &Ru
             }
             false
         }
-        kind if !may_use_header(kind, &config, own, header) => false,
+        kind if NEVER_AUTHENTICATE.contains(&kind)
+            || opaque::ignores(kind, &config, own, header) =>
+        {
+            false
+        }
         // External services, scripts and unknown filters.
         _ => return Proof::Unknown,
     };
     if proven { Proof::Proven } else { Proof::None }
-}
-
-/// Whether a filter of this kind may set or verify the header. `own` is the route's configuration
-/// of it.
-pub(crate) fn may_use_header(
-    kind: &str,
-    config: &Node<'_>,
-    own: Option<&Node<'_>>,
-    header: &str,
-) -> bool {
-    !KNOWN.contains(&kind) && !opaque::ignores(kind, config, own, header)
 }
