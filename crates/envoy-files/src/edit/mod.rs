@@ -5,8 +5,9 @@
 //! `Syntax` of the text, and replaces only the bytes that differ. The result is read again, so a
 //! mistake here is an error and never a damaged file.
 //!
-//! Serialising with serde would lose comments and anchors. We have not tried `yamlpatch` or
-//! `yaml-edit`. A replacement must pass this folder's tests, including those with anchors and JSON.
+//! Serialising with serde would lose comments and anchors. `yamlpatch` 1.34 fails this folder's
+//! tests: it cannot insert before a list item or append to a JSON list, and a change through an alias
+//! changes the anchor too. We have not tried `yaml-edit`.
 
 mod aliases;
 mod change;
