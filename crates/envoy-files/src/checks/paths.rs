@@ -15,15 +15,16 @@ const ESCAPED: [&str; 3] = ["REJECT_REQUEST", "UNESCAPE_AND_REDIRECT", "UNESCAPE
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     check_normalisation(case, found);
 
-    for script in
-        case.guard.before().iter().filter(|filter| case.guard.manager.may_rewrite_path(filter))
-    {
+    for filter in case.guard.before() {
+        if !case.guard.manager.script(filter).hides_writes_of_path_or_method() {
+            continue;
+        }
         let what = format!(
             "the script of `{}` may write a header whose name is not in this document",
-            script.name()
+            filter.name()
         );
         let instead = "an inline script in which each name is fixed, or begins with fixed text";
-        found.add(Lint::ScriptMayChangePath, case.place(script.node.path()), what, instead);
+        found.add(Lint::ScriptMayChangePath, case.place(filter.node.path()), what, instead);
     }
 
     for rule in &case.config.rules {

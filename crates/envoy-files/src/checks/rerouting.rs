@@ -11,7 +11,7 @@ use latchkey_core::request::headers::{NOT_ENCODED, RETRY_CONTROLS, SENT_ONCE, is
 
 use super::{Case, Findings, Lint};
 use crate::node::Node;
-use crate::read::{Changes, Filter, Input, RULE, Route};
+use crate::read::{Answer, Filter, Input, RULE, Route};
 use crate::rules::is_direct;
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
@@ -77,11 +77,11 @@ fn by_filter<'a>(
     let configs = filter.configs_on(routes);
     for (input, node) in conditions {
         let changes = configs.iter().map(|config| filter.changes_silently(config, input)).max();
-        let (lint, verb) = match changes.unwrap_or(Changes::No) {
-            Changes::No => continue,
-            Changes::Yes if is_chosen_again => (Lint::RouteMayChange, "changes"),
-            Changes::Yes => (Lint::RouteChanges, "changes"),
-            Changes::Maybe => (Lint::RouteMayChange, "may change"),
+        let (lint, verb) = match changes.unwrap_or(Answer::No) {
+            Answer::No => continue,
+            Answer::Yes if is_chosen_again => (Lint::RouteMayChange, "changes"),
+            Answer::Yes => (Lint::RouteChanges, "changes"),
+            Answer::Unknown => (Lint::RouteMayChange, "may change"),
         };
 
         let name = filter.name();

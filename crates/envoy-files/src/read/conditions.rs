@@ -4,7 +4,7 @@
 //! an input without clearing that cache does so *silently*: the request keeps a route that it would
 //! no longer match. Each function `by_…` says whether one type of filter changes an input.
 
-use super::{DRAW, Filter, Route};
+use super::{Answer, DRAW, Filter, Route, Script};
 use crate::node::Node;
 
 const CLEAR_ROUTE_CACHE: &str = "clear_route_cache";
@@ -19,15 +19,6 @@ pub(crate) enum Input {
     Metadata(String),
     /// A key of the filter state.
     State(String),
-}
-
-/// How sure it is that a filter changes an input.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Changes {
-    No,
-    /// The user's service decides.
-    Maybe,
-    Yes,
 }
 
 impl Input {
@@ -53,26 +44,20 @@ impl Input {
         matches!(self, Self::Metadata(own) if Some(own.as_str()) == name)
     }
 
-    /// Whether Envoy's `StringMatcher` selects this header. A regular expression gives `Maybe`.
-    fn is_selected(&self, matcher: &Node<'_>) -> Changes {
-        let Self::Header(name) = self else { return Changes::No };
+    /// Whether Envoy's `StringMatcher` selects this header. A regular expression gives `Unknown`.
+    fn is_selected(&self, matcher: &Node<'_>) -> Answer {
+        let Self::Header(name) = self else { return Answer::No };
         if matcher.get("safe_regex").is_some() {
-            return Changes::Maybe;
+            return Answer::Unknown;
         }
 
         let text = |field: &str| matcher.text(field).map(str::to_ascii_lowercase);
-        Changes::from(
+        Answer::from(
             text("exact").is_some_and(|exact| *name == exact)
                 || text("prefix").is_some_and(|prefix| name.starts_with(&prefix))
                 || text("suffix").is_some_and(|suffix| name.ends_with(&suffix))
                 || text("contains").is_some_and(|infix| name.contains(&infix)),
         )
-    }
-}
-
-impl From<bool> for Changes {
-    fn from(changes: bool) -> Self {
-        if changes { Self::Yes } else { Self::No }
     }
 }
 
@@ -131,7 +116,7 @@ impl<'a> Filter<'a> {
     }
 
     /// Whether it changes `input` with this `config`, and leaves the request on its old route.
-    pub(crate) fn changes_silently(&self, config: &Node<'_>, input: &Input) -> Changes {
+    pub(crate) fn changes_silently(&self, config: &Node<'_>, input: &Input) -> Answer {
         if self.kind == "JwtAuthentication" {
             let providers = config.entries("providers");
             let mut silent =
@@ -139,7 +124,7 @@ impl<'a> Filter<'a> {
             return silent.any(|(_, provider)| by_jwt_provider(provider, input)).into();
         }
         if self.clears_route() {
-            return Changes::No;
+            return Answer::No;
         }
 
         match self.kind {
@@ -153,7 +138,7 @@ impl<'a> Filter<'a> {
                 // Lua clears the route unless `clear_route_cache` is false. A true value has
                 // returned above, so if the field exists, it is false.
                 let keeps_route = own.is_some_and(|own| own.get(CLEAR_ROUTE_CACHE).is_some());
-                by_script(config, keeps_route, input).into()
+                by_script(&Script::new([config]), keeps_route, input).into()
             }
             _ => by_metadata_filter(config, input).into(),
         }
@@ -189,8 +174,8 @@ pub(crate) fn removes_token(provider: &Node<'_>, input: &Input) -> bool {
     has_token && !provider.is_true("forward")
 }
 
-fn by_mutations(config: &Node<'_>, input: &Input) -> Changes {
-    let mut changes = Changes::No;
+fn by_mutations(config: &Node<'_>, input: &Input) -> Answer {
+    let mut changes = Answer::No;
     for mutation in config.items("mutations.request_mutations") {
         let name = mutation.text("remove").or(mutation.text("append.header.key"));
         changes = changes.max(input.is_header(name).into());
@@ -206,9 +191,9 @@ fn by_mutations(config: &Node<'_>, input: &Input) -> Changes {
     changes
 }
 
-fn by_authorization_service(config: &Node<'_>, input: &Input) -> Changes {
+fn by_authorization_service(config: &Node<'_>, input: &Input) -> Answer {
     if input.is_metadata(Some("envoy.filters.http.ext_authz")) {
-        return Changes::Yes;
+        return Answer::Yes;
     }
     if config.get("grpc_service").is_some() {
         return by_service(input);
@@ -218,17 +203,15 @@ fn by_authorization_service(config: &Node<'_>, input: &Input) -> Changes {
     let patterns = lists.iter().flat_map(|list| {
         config.items(&format!("http_service.authorization_response.{list}.patterns"))
     });
-    patterns.map(|pattern| input.is_selected(&pattern)).max().unwrap_or(Changes::No)
+    patterns.map(|pattern| input.is_selected(&pattern)).max().unwrap_or(Answer::No)
 }
 
 /// A gRPC service can change any header. We trust it to leave the method, the host and the path
 /// alone.
-fn by_service(input: &Input) -> Changes {
+fn by_service(input: &Input) -> Answer {
     match input {
-        Input::Header(name) if !name.starts_with(':') => Changes::Maybe,
-        Input::Header(_) | Input::Parameter(_) | Input::Metadata(_) | Input::State(_) => {
-            Changes::No
-        }
+        Input::Header(name) if !name.starts_with(':') => Answer::Unknown,
+        Input::Header(_) | Input::Parameter(_) | Input::Metadata(_) | Input::State(_) => Answer::No,
     }
 }
 
@@ -245,25 +228,19 @@ fn by_api_key(config: &Node<'_>, input: &Input) -> bool {
 
 /// Whether a Lua script changes `input` silently, as far as its text shows. Any change of a header
 /// makes Envoy choose the route again, unless the filter is set to keep it (`keeps_route`).
-fn by_script(config: &Node<'_>, keeps_route: bool, input: &Input) -> bool {
-    let is_noise = |character: char| character.is_whitespace() || "\\\"'".contains(character);
-    let code = config.value().to_string().replace(is_noise, "").to_ascii_lowercase();
-    let calls = |start: &str| code.contains(&start.to_ascii_lowercase());
-    let changes_headers = [":add(", ":replace(", ":remove("].into_iter().any(calls);
-    let clears_route = calls("clearRouteCache") || (changes_headers && !keeps_route);
-    if !calls("envoy_on_request") || clears_route {
+fn by_script(script: &Script, keeps_route: bool, input: &Input) -> bool {
+    let clears_route = script.clears_route_cache() == Answer::Yes
+        || (script.changes_headers() == Answer::Yes && !keeps_route);
+    if script.handles_requests() != Answer::Yes || clears_route {
         return false;
     }
 
-    match input {
-        Input::Header(name) => {
-            calls(&format!(":add({name},"))
-                || calls(&format!(":replace({name},"))
-                || calls(&format!(":remove({name})"))
-        }
-        Input::Metadata(name) | Input::State(name) => calls(&format!(":set({name},")),
-        Input::Parameter(_) => calls(":replace(:path,"),
-    }
+    let changes = match input {
+        Input::Header(name) => script.writes(name).max(script.removes(name)),
+        Input::Metadata(name) | Input::State(name) => script.sets(name),
+        Input::Parameter(_) => script.writes(":path"),
+    };
+    changes == Answer::Yes
 }
 
 /// `header_to_metadata`, `set_metadata` and `set_filter_state`, whose types are all called

@@ -1,8 +1,10 @@
 //! Reads a listener's HTTP connection managers, each as a `Manager` with its filter chain, HTTP
 //! filters and upgrades.
 
+use std::rc::Rc;
+
 use super::index::Memo;
-use super::{Filter, Node, RESTORE};
+use super::{Answer, Filter, Node, RESTORE, Script};
 use crate::node::NodeId;
 
 /// An HTTP connection manager.
@@ -18,6 +20,7 @@ pub(crate) struct Manager<'a> {
     /// The upgrades that have other filters than these.
     pub(crate) upgrades: Vec<Upgrade<'a>>,
     settings: Memo<NodeId, String>,
+    scripts: Memo<NodeId, Rc<Script>>,
 }
 
 /// An item of `upgrade_configs` with its own filters.
@@ -63,6 +66,7 @@ impl<'a> Manager<'a> {
             filters,
             upgrades,
             settings: Memo::default(),
+            scripts: Memo::default(),
         }
     }
 
@@ -101,6 +105,26 @@ impl<'a> Manager<'a> {
         transcodes || self.rewrites_path(filter)
     }
 
+    /// Whether a script replaces the path or the method. We cannot tell with what.
+    pub(crate) fn rewrites_path(&self, filter: &Filter<'_>) -> bool {
+        self.script(filter).writes_path_or_method() == Answer::Yes
+    }
+
+    /// The code of a user's Lua filter, with that of the routes. Empty for any other filter.
+    pub(crate) fn script(&self, filter: &Filter<'_>) -> Rc<Script> {
+        if filter.kind != "Lua" || filter.is_carrier() {
+            return Rc::default();
+        }
+
+        self.scripts.get(filter.node.id(), || {
+            // Envoy's `FilterConfig` can wrap a route's settings.
+            let of_routes = self.settings_of_routes(filter).into_iter();
+            let mut settings = Vec::from_iter(filter.config());
+            settings.extend(of_routes.map(|own| own.get("config").unwrap_or(own)));
+            Rc::new(Script::new(&settings))
+        })
+    }
+
     /// Whether `other` has the same port, the same listener name, and the same filter chain match.
     /// The most important comes first, so a greater array means a more similar manager.
     pub(crate) fn similarity(&self, other: &Self) -> [bool; 3] {
@@ -123,25 +147,25 @@ impl<'a> Manager<'a> {
 
     /// A filter's configuration with those of all routes for it, as text.
     pub(crate) fn settings(&self, filter: &Filter<'_>) -> String {
-        self.settings.get(filter.node.id(), || self.collect_settings(filter))
+        self.settings.get(filter.node.id(), || {
+            let mut text = filter.node.value().to_string();
+            for config in self.settings_of_routes(filter) {
+                text += &config.value().to_string();
+            }
+            text
+        })
     }
 
-    fn collect_settings(&self, filter: &Filter<'_>) -> String {
+    /// What this manager's own routes and virtual hosts configure for a filter.
+    fn settings_of_routes(&self, filter: &Filter<'_>) -> Vec<Node<'a>> {
         let mut levels: Vec<_> = self.node.get("route_config").into_iter().collect();
         for host in self.node.items("route_config.virtual_hosts") {
             levels.extend(host.items("routes"));
             levels.push(host);
         }
 
-        let mut text = filter.node.value().to_string();
-        for (name, config) in
-            levels.iter().flat_map(|level| level.entries("typed_per_filter_config"))
-        {
-            if name == filter.name() {
-                text += &config.value().to_string();
-            }
-        }
-        text
+        let all = levels.iter().flat_map(|level| level.entries("typed_per_filter_config"));
+        all.filter(|(name, _)| *name == filter.name()).map(|(_, config)| config).collect()
     }
 
     /// Whether a `header_mutation` filter overwrites `header`, a name and a value. `list` is

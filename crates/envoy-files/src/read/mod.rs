@@ -5,6 +5,7 @@
 //! *execution* is a request that the filter sends upstream itself, usually through a cluster that
 //! leads to an internal listener.
 
+mod answer;
 mod case;
 mod cluster;
 mod conditions;
@@ -32,13 +33,14 @@ use crate::finding::Place;
 use crate::node::Node;
 use crate::yaml::Yaml;
 
+pub(crate) use answer::Answer;
 pub(crate) use case::Case;
 use cluster::is_static;
 pub(crate) use cluster::{
     HTTP_2, HTTP_3, endpoints, has_tls, http_options, lb_endpoints, may_use_http2,
     negotiates_protocol, own_upstream_filter, protocol,
 };
-pub(crate) use conditions::{Changes, Input, removes_token};
+pub(crate) use conditions::{Input, removes_token};
 pub(crate) use control_plane::{ControlPlane, SIDECAR_LISTENER};
 pub(crate) use filter::{
     CARRIER_BEFORE, CARRIERS_BEFORE, DRAW, Filter, GIVEN_ROUTE_NAME, HEADER_REMOVAL, NOT_INTERNAL,
@@ -51,7 +53,7 @@ pub(crate) use manager::{Manager, is_set};
 pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
 pub(crate) use routes::{Route, Traffic, draws_cluster};
 pub(crate) use routing::{Choice, Handling, Routing, RuleIndex, handling, handlings};
-pub(crate) use script::plain_code;
+pub(crate) use script::Script;
 pub(crate) use spellings::Dots;
 pub(crate) use starts::{Starts, in_order, start_of_regex};
 

@@ -220,6 +220,9 @@ const CASES: &[Case] = &[
     ("script-may-change-path", |it| script(it, "request:headers():replace(name, value)")),
     ("script-may-change-path", |it| script(it, "request:headers():add(':' .. 'path', value)")),
     ("script-may-change-path", |it| script(it, "require('paths').rewrite(request)")),
+    ("script-may-change-path", |it| script(it, "loadfile('paths.lua')()")),
+    ("script-may-change-path", |it| script(it, "require [[paths]]")),
+    ("script-may-change-path", |it| script(it, "pcall(require, 'paths')")),
     ("script-may-change-path", |it| script(it, "headers.replace(headers, ':path', value)")),
     ("proxy-100-continue", |it| *it.manager(0, "proxy_100_continue") = json!(true)),
     ("grpc-before", |it| {
@@ -773,6 +776,7 @@ fn script(it: &mut Bootstrap, statement: &str) {
 fn a_script_that_cannot_write_the_path_is_no_finding() {
     for statement in [
         "request:headers():replace('x-' .. name, value)",
+        "-- request:headers():replace(name, require('paths'))",
         "request:headers():add(\n  \"x-tenant\", value)",
         "end function envoy_on_response(response) response:headers():replace(name, value)",
     ] {

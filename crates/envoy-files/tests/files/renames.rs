@@ -226,13 +226,15 @@ fn scripts_are_still_compared_if_the_routes_are_too_complex() {
 }
 
 #[test]
-fn a_script_that_loads_other_code_may_set_the_clients_header() {
+fn a_script_that_loads_other_code_may_set_the_clients_header_and_the_path() {
     for loader in [
         "load (read('login.lua'))()",
         "loadfile('login.lua')()",
         "pcall ( require, 'login')",
         "require [[login]]",
         "require",
+        "_G['require']('login')",
+        "package.loadlib('login.so', 'open')",
     ] {
         let code = format!("local login = {loader} function envoy_on_request(r) login(r) end");
         let mut envoy = with_filter("lua.v3.Lua", &json!({ "inline_code": code }), &Value::Null);
@@ -240,7 +242,7 @@ fn a_script_that_loads_other_code_may_set_the_clients_header() {
         *envoy.manager(0, "early_header_mutation_extensions.0.typed_config.mutations") =
             json!([{ "remove": "x-login" }]);
 
-        assert_eq!(envoy.ids(), [""; 0], "{loader}");
+        assert_eq!(envoy.ids(), ["script-may-change-path"], "{loader}");
     }
 }
 

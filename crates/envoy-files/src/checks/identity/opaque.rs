@@ -6,13 +6,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use crate::node::Node;
-use crate::read::{Filter, Route, plain_code};
-
-/// Lua code that loads other code.
-const LUA_LOADERS: [&str; 5] = ["require", "dofile", "load(", "loadfile", "loadstring"];
-
-/// The methods of Lua's headers that take a name.
-const LUA_BY_NAME: [&str; 4] = [":get(", ":getAtIndex(", ":add(", ":replace("];
+use crate::read::{Answer, Filter, Route, Script};
 
 /// Whether the file shows that a filter of this kind neither sets nor verifies the header. `own` is
 /// the route's configuration of the filter.
@@ -25,14 +19,10 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
 
     match kind {
         "Lua" => {
-            let Some(scripts) = scripts(config, own) else { return false };
-            // A script matters only if it handles requests, or loads code that may. It then may use
-            // the header if the configuration names it, or if the script computes headers' names.
-            let acts = |code: &&str| code.contains("envoy_on_request") || may_load_code(code);
-            !scripts
-                .into_iter()
-                .filter(acts)
-                .any(|code| is_named || may_load_code(code) || computes_names(code))
+            let script = Script::new([config].into_iter().chain(own));
+            let may_use = is_named || script.reads(header).max(script.writes(header)) != Answer::No;
+            // Without any code in sight, a route that is not in this file may have some.
+            !script.is_empty() && (script.handles_requests() == Answer::No || !may_use)
         }
         "ExtAuthz" => {
             let has_own_service = own.is_some_and(replaces_service);
@@ -63,22 +53,13 @@ pub(super) fn cannot_set<'a>(filter: &Filter<'a>, routes: &[Route<'a>], header: 
                 && !takes_from_service(&config, header)
                 && !of_routes.iter().any(replaces_service)
         }
-        "Lua" => of_routes.iter().map(Some).chain([None]).all(|own| {
-            scripts(&config, own).is_some_and(|all| !all.iter().any(|code| may_write(code, header)))
-        }),
+        "Lua" => {
+            // Without code of its own, the filter may get some from a route that is not in this file.
+            !Script::new([&config]).is_empty()
+                && Script::new(of_routes.iter().chain([&config])).writes(header) == Answer::No
+        }
         _ => false,
     }
-}
-
-/// Whether a script may write the header: by its name, by a computed name, or in other code.
-fn may_write(code: &str, header: &str) -> bool {
-    let is_other_header = |arguments: &str| {
-        let literal = arguments.strip_prefix('"').and_then(|literal| literal.split_once('"'));
-        literal.is_some_and(|(name, rest)| name != header && rest.starts_with(','))
-    };
-    let plain = plain_code(code);
-    let calls = [":replace(", ".replace(", ":add(", ".add("];
-    may_load_code(code) || calls.iter().any(|call| !plain.split(call).skip(1).all(is_other_header))
 }
 
 /// Whether `ext_authz` may send the header to its service. A gRPC service gets all headers by
@@ -129,43 +110,8 @@ pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
     }
 }
 
-/// The code of a Lua filter. `None` if some of it is not in the file.
-fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>> {
-    let mut sources: Vec<_> =
-        config.entries("source_codes").into_iter().map(|(_, source)| source).collect();
-    sources.extend(config.get("default_source_code"));
-    sources.extend(
-        own.and_then(|per_route| {
-            per_route.at("source_code").or(per_route.at("config.source_code"))
-        }),
-    );
-    let mut scripts: Vec<_> =
-        sources.iter().map(|source| source.text("inline_string")).collect::<Option<_>>()?;
-    scripts.extend(config.text("inline_code"));
-    (!scripts.is_empty()).then_some(scripts)
-}
-
-/// Errs towards true, because a wrong false would give an error for a file that is right.
-fn may_load_code(code: &str) -> bool {
-    // Lua allows white space before a call's parenthesis.
-    let code = code.split('(').map(str::trim_end).collect::<Vec<_>>().join("(");
-    LUA_LOADERS.iter().any(|marker| code.contains(marker))
-}
-
-/// Whether a script may use a header whose name it computes.
-pub(crate) fn computes_names(code: &str) -> bool {
-    let code = code.replace(char::is_whitespace, "").replace('\'', "\"");
-    // `:get("x-user")` has a fixed name, while `:get(name)` and `:get("x-" .. id)` compute one.
-    let starts_with_literal = |arguments: &str| {
-        let rest = arguments.strip_prefix('"').and_then(|literal| literal.split_once('"'));
-        rest.is_some_and(|(_, rest)| rest.starts_with([',', ')']))
-    };
-    let iterates = code.contains("pairs(");
-    iterates || LUA_BY_NAME.iter().any(|call| !code.split(call).skip(1).all(starts_with_literal))
-}
-
 /// Whether the header's name is a whole word of the text.
-pub(crate) fn names(text: &str, header: &str) -> bool {
+fn names(text: &str, header: &str) -> bool {
     let mut words = text
         .split(|character: char| !character.is_ascii_alphanumeric() && !"-_".contains(character));
     // Words end at dots, so a name with a dot needs a search of the whole text.
@@ -174,7 +120,7 @@ pub(crate) fn names(text: &str, header: &str) -> bool {
 }
 
 /// Adds all strings within `value` to `texts`.
-pub(crate) fn collect<'a>(value: &'a Value, texts: &mut Vec<&'a str>) {
+fn collect<'a>(value: &'a Value, texts: &mut Vec<&'a str>) {
     match value {
         Value::String(text) => texts.push(text),
         Value::Array(items) => items.iter().for_each(|item| collect(item, texts)),

@@ -12,7 +12,7 @@ use super::opaque::may_select;
 use super::sources::providers;
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
-use crate::read::{Filter, Input, removes_token};
+use crate::read::{Answer, Filter, Input, removes_token};
 
 const JWT_FILTER: &str = "jwt_authn";
 const FORWARD: &str = "`forward: true` in each provider, which is `forwardOriginalToken` in Istio";
@@ -139,7 +139,10 @@ fn find_remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a s
         let may_set_it =
             matches!(filter.kind, "ExtAuthz" | "ExternalProcessor" | "Lua" | "Wasm" | "OAuth2")
                 && name != "cookie";
-        if configs.any(|config| removes(&config, name)) || manager.script_removes(filter, name) {
+        let script = manager.script(filter);
+        let script_removes =
+            script.removes(name) == Answer::Yes && script.writes(name) != Answer::Yes;
+        if configs.any(|config| removes(&config, name)) || script_removes {
             remover = Some(filter.name());
         } else if may_set_it || is_written_by_filter(std::slice::from_ref(filter), name) {
             remover = None;
@@ -198,7 +201,7 @@ fn is_named(found: Option<&str>, name: &str) -> bool {
 }
 
 /// Whether one item of `header_mutation`'s lists may remove the header or query parameter `name`.
-pub(crate) fn may_remove(mutation: &Node<'_>, name: &str) -> bool {
+fn may_remove(mutation: &Node<'_>, name: &str) -> bool {
     let pattern = mutation.at("remove_on_match.key_matcher");
     is_named(mutation.text("remove"), name)
         || pattern.is_some_and(|pattern| may_select(&pattern, name))

@@ -17,7 +17,7 @@ use crate::execution::{
 };
 use crate::lint::RESTART;
 use crate::node::Node;
-use crate::read::{Filter, Manager, RESTORE, Route, http_options};
+use crate::read::{Answer, Filter, Manager, RESTORE, Route, Script, http_options};
 use crate::rules::execute_cluster;
 
 /// Fields of filters, and functions of scripts, that look at the client's connection.
@@ -336,7 +336,7 @@ fn check_filter_repeats(
 
     // After a failed connection Latchkey calls again, so a filter that calls other services acts
     // again. A filter that mentions `OUTCOME_HEADER` is taken to tell Latchkey when that is unsafe.
-    let may_act = text.contains("httpCall")
+    let may_act = own_script(filter).calls_service() == Answer::Yes
         || ["ExternalProcessor", "Wasm", "DynamicModuleFilter"].contains(&filter.kind);
     if may_act && !text.to_ascii_lowercase().contains(OUTCOME_HEADER) {
         let what = format!("`{}` can run five times for one request", filter.name());
@@ -358,21 +358,15 @@ fn check_filter_repeats(
     }
 }
 
-/// The part of a filter's scripts that handles responses. Empty if the filter is not Lua, or has
-/// no `envoy_on_response`.
-fn response_script(filter: &Filter<'_>) -> String {
-    if filter.kind != "Lua" {
-        return String::new();
-    }
-
-    let text = filter.node.value().to_string();
-    let Some((_, script)) = text.split_once("envoy_on_response") else { return String::new() };
-    script.split("envoy_on_request").next().unwrap_or_default().to_owned()
+/// The code of a Lua filter, without that of routes. Empty for any other filter.
+fn own_script(filter: &Filter<'_>) -> Script {
+    Script::new(&filter.config().filter(|_| filter.kind == "Lua"))
 }
 
 fn changes_bodies(filter: &Filter<'_>) -> bool {
     let mode = filter.config().and_then(|config| config.text("processing_mode.response_body_mode"));
-    response_script(filter).contains("setBytes") || mode.is_some_and(|mode| mode != "NONE")
+    own_script(filter).replaces_response_body() == Answer::Yes
+        || mode.is_some_and(|mode| mode != "NONE")
 }
 
 /// Whether a second run of the filter changes a response again.
@@ -383,7 +377,7 @@ fn changes_responses(filter: &Filter<'_>) -> bool {
         .unwrap_or_default();
     let mut additions = mutations.iter().filter_map(|mutation| mutation.get("append"));
     changes_bodies(filter)
-        || response_script(filter).contains(":add(")
+        || own_script(filter).adds_response_header() == Answer::Yes
         || additions.any(|append| {
             append.text("append_action").is_none_or(|action| action == "APPEND_IF_EXISTS_OR_ADD")
         })
