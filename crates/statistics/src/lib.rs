@@ -1,11 +1,10 @@
 //! The table of all statistics. To add one, add a row with the next storage index that is free here
-//! and in `results.rs`.
+//! and in `crates/basics/src/results/table.rs`.
 
 pub mod latency;
 mod observed;
 mod outcomes;
 mod reading;
-mod results;
 
 use std::collections::BTreeMap;
 
@@ -14,8 +13,8 @@ use strum::EnumString;
 
 use crate::latency::{BOUNDS_MS, BUCKETS};
 
+pub use latchkey_basics::results::RequestResult;
 pub use outcomes::Outcomes;
-pub use results::RequestResult;
 
 /// Defines [`Sums`], [`Observed`] and [`Statistic`] from rows of `field: Variant = position`.
 macro_rules! statistics {

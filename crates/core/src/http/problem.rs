@@ -1,17 +1,16 @@
-//! The type, title and body of each error that clients get. The filter chooses the status and the
-//! detail.
+//! The body and the headers of an error that clients get. Its [`Kind`] gives the code and the title,
+//! and the filter chooses the status and the detail.
 //!
 //! Errors are problem details (RFC 9457). Clients check `type`. `detail` is for people.
 
+// The filter depends on no other crate of ours than `core`.
+pub use latchkey_basics::results::Kind;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::retry_after::RetryAfter;
 pub use crate::http::our_headers::{KEY_STATUS_HEADER, ORDER_STATUS_HEADER, STANDING_HEADER};
 use crate::record::key_standing::KeyStanding;
-
-/// What every problem's `type` begins with. It is a name, not a page: see `docs/problems.md`.
-pub const TYPE_BASE: &str = "https://latchkey.dev/problems/";
 
 /// The media type of a problem (RFC 9457 §3).
 pub const MEDIA_TYPE: &str = "application/problem+json";
@@ -47,129 +46,6 @@ pub enum ErrorFormat {
     Ucp,
     /// As `problem`, but always with status 503. Some senders of events take a 4xx for a success.
     Events,
-}
-
-/// Defines the enum [`Kind`] and its methods from a table with one row for each kind of error.
-macro_rules! kinds {
-    ($(
-        $(#[$doc:meta])*
-        $kind:ident: $slug:literal, $outcome:literal, $title:literal, retryable: $retryable:literal;
-    )*) => {
-        /// The kinds of error that a gateway can return.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        pub enum Kind {
-            $($(#[$doc])* $kind,)*
-        }
-
-        impl Kind {
-            /// All kinds of error that a gateway can return.
-            pub const ALL: [Self; [$($slug),*].len()] = [$(Self::$kind),*];
-
-            /// The error's name in metrics, which is also the last segment of its `type` URI.
-            #[must_use]
-            pub const fn slug(self) -> &'static str {
-                match self { $(Self::$kind => $slug,)* }
-            }
-
-            /// The error's name in the access log.
-            #[must_use]
-            pub const fn outcome(self) -> &'static str {
-                match self { $(Self::$kind => $outcome,)* }
-            }
-
-            /// The error's short, human-readable title.
-            #[must_use]
-            pub const fn title(self) -> &'static str {
-                match self { $(Self::$kind => $title,)* }
-            }
-
-            /// Whether the same request with the same key can usually succeed later.
-            #[must_use]
-            pub const fn retryable(self) -> bool {
-                match self { $(Self::$kind => $retryable,)* }
-            }
-        }
-    };
-}
-
-// Each row has the code for clients, the name in the access log, and the title. "The draft" is the
-// IETF's draft for `Idempotency-Key`.
-kinds! {
-    /// The rule requires a key (draft §2.7).
-    KeyMissing: "idempotency-key-missing", "key_missing",
-        "Idempotency-Key is missing", retryable: false;
-    /// The key's header or field does not hold exactly one valid key (RFC 9651 §4.2, IETF draft §5).
-    KeyInvalid: "idempotency-key-invalid", "key_invalid",
-        "Idempotency-Key is invalid", retryable: false;
-    /// The key belongs to another request (draft §2.7).
-    KeyReused: "idempotency-key-reused", "key_reused",
-        "Idempotency-Key is already used", retryable: false;
-    /// The first request with this key has not ended (draft §2.7).
-    RequestInProgress: "idempotency-request-in-progress", "request_in_progress",
-        "A request with this Idempotency-Key is still running", retryable: true;
-    /// It is unknown whether the request ran.
-    OutcomeUnknown: "idempotency-outcome-unknown", "outcome_unknown",
-        "The result of the request is unknown", retryable: false;
-    /// The operation is done, but its response was not kept.
-    ReplayUnavailable: "idempotency-replay-unavailable", "replay_unavailable",
-        "The response was not stored", retryable: false;
-    /// The rule has `once_per`, and the request does not say which order it pays.
-    OrderMissing: "idempotency-order-missing", "order_missing",
-        "The order is missing", retryable: false;
-    /// Another request has completed the order.
-    OrderCompleted: "idempotency-order-completed", "order_completed",
-        "Another request has completed this order", retryable: false;
-    /// An earlier request of the session may have paid.
-    MayHavePaid: "idempotency-may-have-paid", "may_have_paid",
-        "An earlier payment may have gone through", retryable: false;
-    /// The gateway cannot identify the client, and keys are stored per client.
-    ClientUnknown: "idempotency-client-unknown", "client_unknown",
-        "Unknown client", retryable: false;
-    /// The key may be tried again, but not yet.
-    RetryLater: "idempotency-retry-later", "retry_later",
-        "Retry the request later", retryable: true;
-    /// The key is out of attempts.
-    AttemptsExhausted: "idempotency-attempts-exhausted", "attempts_exhausted",
-        "Out of attempts", retryable: false;
-    /// The retry budget is spent.
-    OverBudget: "idempotency-over-budget", "over_budget",
-        "Too many retries", retryable: true;
-    /// The server is unavailable, and the request must not pass unguarded.
-    StateUnavailable: "idempotency-state-unavailable", "state_unavailable",
-        "Idempotency checks are unavailable", retryable: true;
-    /// Nothing reached the upstream.
-    UpstreamUnavailable: "idempotency-upstream-unavailable", "upstream_unavailable",
-        "The service cannot be reached", retryable: true;
-    /// The gateway has reached one of its limits.
-    GatewayOverloaded: "idempotency-gateway-overloaded", "gateway_overloaded",
-        "The gateway is overloaded", retryable: true;
-    /// The rule has reached its limit of webhook events that wait for an operator's decision.
-    TooManyHeld: "idempotency-too-many-held", "too_many_held",
-        "Too many events wait for a decision", retryable: true;
-    /// The body is larger than the rule allows.
-    PayloadTooLarge: "idempotency-payload-too-large", "payload_too_large",
-        "The body is too large", retryable: false;
-    /// The method, the host, the path or a header's name is not text.
-    HeaderInvalid: "idempotency-header-invalid", "header_invalid",
-        "Invalid header", retryable: false;
-    /// Responses to gRPC and upgrades cannot be replayed.
-    NotGuardable: "idempotency-not-guardable", "not_guardable",
-        "Idempotency-Key is not supported for this request", retryable: false;
-    /// The route names a rule that the filter does not have.
-    RuleUnknown: "idempotency-rule-unknown", "rule_unknown",
-        "The gateway is misconfigured", retryable: false;
-    /// No rule matches the request, and the configuration rejects such requests.
-    RuleMissing: "idempotency-rule-missing", "rule_missing",
-        "The gateway does not know this operation", retryable: false;
-    /// The key was stored under a configuration that this gateway does not know.
-    RuleChanged: "idempotency-rule-changed", "rule_changed",
-        "The gateway's configuration has changed", retryable: true;
-    /// Envoy does not hand request bodies to the filter.
-    BodyUnavailable: "idempotency-body-unavailable", "body_unavailable",
-        "The gateway cannot read request bodies", retryable: false;
-    /// An operator has paused the endpoint, or its rule is about to enforce.
-    Paused: "idempotency-paused", "paused",
-        "This operation is paused", retryable: true;
 }
 
 /// An error response.
@@ -215,29 +91,6 @@ struct Error<'a> {
     r#type: &'a str,
     code: &'a str,
     message: &'a str,
-}
-
-// === impl Kind ===
-
-impl Kind {
-    /// The error's code in the Agentic Commerce Protocol and the Universal Commerce Protocol.
-    fn commerce_code(self) -> String {
-        let known = [
-            (Self::KeyMissing, "idempotency_key_required"),
-            (Self::KeyReused, "idempotency_conflict"),
-            (Self::RequestInProgress, "idempotency_in_flight"),
-        ];
-        match known.into_iter().find(|(kind, _)| *kind == self) {
-            Some((_, code)) => code.to_owned(),
-            None => self.slug().replace('-', "_"),
-        }
-    }
-
-    /// The URI in the `type` member of the error's body (RFC 9457).
-    #[must_use]
-    pub fn uri(self) -> String {
-        format!("{TYPE_BASE}{}", self.slug())
-    }
 }
 
 // === impl Problem ===
@@ -292,11 +145,11 @@ impl Problem {
                     501.. => "service_unavailable",
                     _ => "invalid_request",
                 };
-                let code = self.kind.commerce_code();
+                let code = commerce_code(self.kind);
                 serde_json::to_vec(&json!({ "type": kind, "code": code, "message": message }))
             }
             ErrorFormat::Ucp => {
-                let code = self.kind.commerce_code();
+                let code = commerce_code(self.kind);
                 serde_json::to_vec(&json!({ "code": code, "content": message }))
             }
         };
@@ -325,10 +178,24 @@ impl Problem {
     }
 }
 
+/// The error's code in the Agentic Commerce Protocol and the Universal Commerce Protocol.
+fn commerce_code(kind: Kind) -> String {
+    let known = [
+        (Kind::KeyMissing, "idempotency_key_required"),
+        (Kind::KeyReused, "idempotency_conflict"),
+        (Kind::RequestInProgress, "idempotency_in_flight"),
+    ];
+    match known.into_iter().find(|(known_kind, _)| *known_kind == kind) {
+        Some((_, code)) => code.to_owned(),
+        None => kind.slug().replace('-', "_"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
+    use latchkey_basics::results::TYPE_BASE;
     use serde_json::Value;
 
     use super::*;

@@ -73,10 +73,8 @@ pub(crate) fn topics() -> Vec<Topic> {
 }
 
 fn gateway_errors() -> Vec<Entry> {
-    let with_code = Kind::ALL.map(|kind| {
-        let (statuses, meaning) = errors::gateway_error(kind);
-        (kind.slug(), format!("Status {statuses}. {meaning}"))
-    });
+    let with_code = Kind::ALL
+        .map(|kind| (kind.slug(), format!("Status {}. {}", kind.statuses(), kind.meaning())));
     // The statistics also list errors under these two names.
     let others = [
         (

@@ -51,7 +51,7 @@ fn explain_knows_each_name_that_the_program_can_print() {
 #[test]
 fn the_manual_has_the_same_texts() {
     let errors = Kind::ALL.map(|kind| {
-        let (statuses, meaning) = errors::gateway_error(kind);
+        let (statuses, meaning) = (kind.statuses(), kind.meaning());
         let retryable = if kind == Kind::OutcomeUnknown {
             "depends".to_owned()
         } else {
