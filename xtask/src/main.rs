@@ -36,12 +36,11 @@ Latchkey's commands
         --no-run  only downloads and builds
         --store   where keys are remembered: sqlite (default), or a server that it starts
 
-  cargo xtask check [--core|--lints|--scripts]
-        Format, Clippy, rustdoc, the linters for Python and shell, and the everyday tests that need no Envoy.
-        Closes with the sums.
-        --core     after a change in `core` or `plugin`: only their lints, their tests and the simulation
-        --lints    everything but the tests
-        --scripts  only ruff, mypy, shellcheck and actionlint
+  cargo xtask check [REVISION]
+        Runs the lints and the tests that your change can affect, and first says what it chose and why.
+        Your change is all that you have done since you left `main` or REVISION, committed or not.
+  cargo xtask check --lints
+        All lints and no test: format, Clippy, rustdoc, and the linters for scripts and workflows.
 
   cargo xtask test [--all|--skip-everyday|--full-size] [--tier TIER] [--lane LANE] [--no-run]
         The test for every day: unit tests, the driver, the admin API, the command line, some seeds of

@@ -96,6 +96,11 @@ pub(crate) fn is_foreign(folder: &Path) -> bool {
         || FOREIGN_MARKS.iter().any(|mark| folder.join(mark).exists())
 }
 
+/// Whether the linters may read this file. Without an extension, only its first line could tell.
+pub(crate) fn may_be_script(path: &Path) -> bool {
+    path.extension().is_none() || language(path, "").is_some()
+}
+
 /// The extension decides, or else the interpreter in the first line.
 fn language(path: &Path, start: &str) -> Option<Language> {
     match path.extension().and_then(|extension| extension.to_str()) {

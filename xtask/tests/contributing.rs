@@ -27,7 +27,7 @@ fn is_a_step(command: &[&str]) -> bool {
 fn each_command_for_contributors_runs_in_a_tier() {
     let code = PAGE.split('`').skip(1).step_by(2).flat_map(str::lines);
     let mut commands: Vec<_> = code.map(words).filter(|command| !command.is_empty()).collect();
-    assert!(commands.contains(&words("cargo xtask check --core")), "{commands:?}");
+    assert!(commands.contains(&words("cargo xtask check")), "{commands:?}");
     commands.retain(|command| *command != DEMO && !is_a_step(command));
     assert!(commands.is_empty(), "add these to `commands` in .ci/release: {commands:?}");
 }

@@ -5,23 +5,22 @@
 
 mod plan;
 mod selection;
-mod tiers;
+pub(crate) mod tiers;
 pub(crate) mod timed;
 mod times;
 
 use std::io::{BufRead as _, BufReader};
-use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::thread::available_parallelism;
 use std::time::Instant;
 
-use crate::build::{Profile, everything};
-use crate::command::{Led, cargo, target};
+use crate::build::{Built, Profile, everything};
+use crate::command::{Led, cargo};
 use crate::sums::Sums;
 use crate::tools::{axe, chromium, envoy, postgres, redis};
 use crate::{Outcome, fail};
 use selection::{Selection, Suite};
-pub(crate) use tiers::UNIT;
+use tiers::Row;
 pub(crate) use times::Times;
 
 /// Most tests wait for leases and timeouts, so two run on each processor, up to this many.
@@ -41,18 +40,16 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
     let mut rows = tiers::rows()?;
     prefetch(&selection)?;
     let built = everything(Profile::Test)?.set_aside()?;
-    let xtask = built.binaries.join("xtask");
 
     let default_profile = plan::profile_for(&arguments, &rows);
     let command = |arguments: &[&str]| {
-        let mut command = cargo_test(&xtask, &["--workspace"])?;
+        let mut command = cargo_test(&built)?;
         let is_profile =
             |word: &&str| word.starts_with("--profile") || ["--release", "-r"].contains(word);
         if !arguments.iter().any(is_profile) {
             command.arg(default_profile);
         }
         command.args(arguments);
-        built.tell(&mut command).env("LATCHKEY_XTASK", &xtask);
         if !full_size.is_empty() {
             command.env(FULL_SIZE_VARIABLE, "1");
         }
@@ -82,19 +79,31 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
     Ok(sums.report())
 }
 
-/// Runs the everyday tests of some programs in these `packages`, and builds nothing else.
-pub(crate) fn run_everyday(packages: &[&str], is_wanted: fn(&str) -> bool) -> Outcome<Sums> {
+/// The rows that CI runs for each push.
+pub(crate) fn rows_of_a_push() -> Outcome<Vec<Row>> {
     let mut rows = tiers::rows()?;
-    rows.retain(|row| Suite::everyday().has(row) && is_wanted(row.program));
-    let xtask = target()?.join("debug/xtask");
-    plan::run(&rows, false, &|arguments| cargo_test(&xtask, &[packages, arguments].concat()))
+    rows.retain(|row| Suite::of_a_push().has(row));
+    Ok(rows)
 }
 
-/// A `cargo test` that starts its programs through [`timed`].
-fn cargo_test(xtask: &Path, arguments: &[&str]) -> Outcome<Command> {
+/// Runs these `rows`, but the unit tests only of these `crates`.
+pub(crate) fn run_rows(rows: &[Row], crates: &[&str]) -> Outcome<Sums> {
+    let built = everything(Profile::Test)?.set_aside()?;
+    plan::run(rows, false, &|arguments| {
+        let mut command = cargo_test(&built)?;
+        // With `--package`, the libraries would get other features, and compile again.
+        command.args(arguments).env(timed::UNIT_CRATES, crates.join(" "));
+        Ok(command)
+    })
+}
+
+/// A `cargo test` that starts its programs through [`timed`], and tells them what was `built`.
+fn cargo_test(built: &Built) -> Outcome<Command> {
+    let xtask = built.binaries.join("xtask");
     let runner = format!("target.'cfg(all())'.runner = [{xtask:?}, {:?}]", timed::COMMAND);
     let mut command = cargo()?;
-    command.args(["test", "--no-fail-fast", "--config", &runner]).args(arguments);
+    command.args(["test", "--no-fail-fast", "--config", &runner, "--workspace"]);
+    built.tell(&mut command).env("LATCHKEY_XTASK", &xtask);
     if std::env::var_os(THREADS).is_none() {
         command.env(THREADS, threads(2));
     }

@@ -25,7 +25,7 @@ pub(super) enum Selection<'a> {
 
 impl<'a> Selection<'a> {
     pub(super) fn of(arguments: &[&'a str], is_full_size: bool) -> Outcome<Self> {
-        let mut suite = Suite { tiers: vec!["gate", "rest"], lanes: LANES.into() };
+        let mut suite = Suite::of_a_push();
         if is_full_size {
             suite.tiers = TIERS.into();
         } else if arguments.iter().all(|word| *word == "--no-run") {
@@ -84,6 +84,11 @@ fn one_of<'a>(known: &[&str], flag: &str, value: Option<&'a str>) -> Outcome<&'a
 impl Suite<'_> {
     pub(super) fn everyday() -> Self {
         Self { tiers: vec!["gate"], lanes: vec![EVERYDAY] }
+    }
+
+    /// What CI runs for each push.
+    pub(super) fn of_a_push() -> Self {
+        Self { tiers: vec!["gate", "rest"], lanes: LANES.into() }
     }
 
     pub(super) fn is_everyday(&self) -> bool {

@@ -20,6 +20,9 @@ pub(super) const LOW_PRIORITY: &str = "LATCHKEY_LOW_PRIORITY";
 /// `--rows PROGRAM LINE...` takes the place of a program's arguments, and runs the tests of these lines of the table.
 pub(super) const ROWS_FLAG: &str = "--rows";
 
+/// If set, only the crates in this variable run their unit tests.
+pub(super) const UNIT_CRATES: &str = "LATCHKEY_UNIT_CRATES";
+
 /// How long the processes that a program leaves get to end. Their watchdogs end them at once.
 const LEFTOVERS_END_WITHIN: Duration = Duration::from_secs(3);
 
@@ -28,6 +31,9 @@ const TICKS_PER_S: f64 = 100.0;
 
 pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     match arguments {
+        [_, flag, program, ..] if flag == ROWS_FLAG && program == UNIT && is_crate_left_out() => {
+            Ok(ExitCode::SUCCESS)
+        }
         [file, flag, program, lines @ ..] if flag == ROWS_FLAG => {
             let mut tests = tests_in_rows(file, program, lines)?;
             if tests.is_empty() {
@@ -39,6 +45,16 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         [file, arguments @ ..] => run_timed(file, arguments),
         [] => Err(fail!("name a program")),
     }
+}
+
+fn is_crate_left_out() -> bool {
+    let own_crate = crate_name();
+    std::env::var(UNIT_CRATES).is_ok_and(|chosen| !chosen.split(' ').any(|name| name == own_crate))
+}
+
+/// The crate whose tests Cargo has started.
+fn crate_name() -> String {
+    std::env::var("CARGO_PKG_NAME").unwrap_or_default()
 }
 
 fn tests_in_rows(file: &str, program: &str, chosen_lines: &[String]) -> Outcome<Vec<String>> {
@@ -94,7 +110,7 @@ fn wait_for_leftovers() {
 
 /// For example `latchkey-state/driver`.
 fn name(program: &str) -> String {
-    format!("{}/{}", std::env::var("CARGO_PKG_NAME").unwrap_or_default(), target_name(program))
+    format!("{}/{}", crate_name(), target_name(program))
 }
 
 /// For example `driver` for `…/out/driver-824d`.

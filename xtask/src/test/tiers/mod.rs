@@ -10,20 +10,20 @@ const TABLE: &str = include_str!("../../../tiers.txt");
 pub(super) const TIERS: [&str; 3] = ["gate", "rest", "release"];
 
 /// The lane of plain `cargo xtask test`.
-pub(super) const EVERYDAY: &str = "everyday";
+pub(crate) const EVERYDAY: &str = "everyday";
 
 /// Each lane can run on a machine of its own.
-pub(super) const LANES: [&str; 5] = [EVERYDAY, "stores", "gateway", "chaos", "manual"];
+pub(crate) const LANES: [&str; 5] = [EVERYDAY, "stores", "gateway", "chaos", "manual"];
 
 /// The table's program for all unit tests. Their names begin with their crate.
 pub(crate) const UNIT: &str = "unit";
 
 /// The table's program for the examples in comments.
-pub(super) const DOC: &str = "doc";
+pub(crate) const DOC: &str = "doc";
 
 /// How the tests of a row share the machine. The table explains each value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Schedule {
+pub(crate) enum Schedule {
     Alone,
     InTurn,
     Alongside,
@@ -32,17 +32,17 @@ pub(super) enum Schedule {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Row {
-    pub(super) line: usize,
-    pub(super) tier: &'static str,
-    pub(super) lane: &'static str,
-    pub(super) schedule: Schedule,
-    pub(super) program: &'static str,
+pub(crate) struct Row {
+    pub(crate) line: usize,
+    pub(crate) tier: &'static str,
+    pub(crate) lane: &'static str,
+    pub(crate) schedule: Schedule,
+    pub(crate) program: &'static str,
     /// The beginning of its tests' names.
-    pub(super) prefix: &'static str,
+    pub(crate) prefix: &'static str,
 }
 
-pub(super) fn rows() -> Outcome<Vec<Row>> {
+pub(crate) fn rows() -> Outcome<Vec<Row>> {
     parse(TABLE)
 }
 
