@@ -6,7 +6,7 @@
 //! of webhooks and JSON-RPC calls in place of payments. `modes` has no faults, and so can predict each answer.
 //! `monitoring` compares the counts and the status with what clients get.
 //!
-//! CONTRIBUTING.md says how to search longer, and how to repeat a seed.
+//! `tests/README.md` says how to search longer, and how to repeat a seed.
 
 mod clients;
 mod counts;

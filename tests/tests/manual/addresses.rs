@@ -171,7 +171,11 @@ fn dead_ends(page: &Path, text: &str) -> BTreeSet<String> {
 fn every_address_leads_somewhere() -> anyhow::Result<()> {
     let mut pages = pages()?;
     sources(Path::new(ROOT), &mut pages)?;
-    pages.push((Path::new(ROOT).join("tests/README.md"), include_str!("../../README.md").into()));
+    for page in ["crates/README.md", "tests/README.md", "xtask/README.md", "xtask/site/README.md"] {
+        let path = Path::new(ROOT).join(page);
+        let text = std::fs::read_to_string(&path)?;
+        pages.push((path, text));
+    }
     // The demo's messages.
     sources(&Path::new(ROOT).join("tests/src/bin"), &mut pages)?;
     let found = pages.iter().map(|(page, text)| (page, dead_ends(page, text)));

@@ -108,7 +108,7 @@ impl Suite<'_> {
              packaging, the replay of releases, large inputs, fuzzing, the exhaustive model, and the rest of the simulation.\n\
              Add them with `cargo xtask test --all`, or run some tests with `cargo xtask test NAME`."
         } else {
-            "Left out: the other rows of xtask/tiers.txt. CONTRIBUTING.md says when to run them."
+            "Left out: the other rows of xtask/tiers.txt. xtask/README.md says when to run them."
         }
     }
 }

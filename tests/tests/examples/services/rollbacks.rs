@@ -41,7 +41,7 @@ async fn express_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Resul
     output(driver.arg(fetched(&["node"])?).arg("express_shop.js")).map(drop)
 }
 
-/// Rails comes from Debian's packages, which CONTRIBUTING.md lists for a release.
+/// Rails comes from Debian's packages, which `xtask/README.md` lists for a release.
 #[tokio::test]
 async fn rails_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<()> {
     if !can_run(&["ruby", "-rrails", "-ractive_record", "-rpg", "-rpuma", "-e0"], "Rails") {

@@ -40,7 +40,7 @@ fn caddy_repeats_no_request_by_default() -> anyhow::Result<()> {
     output(unittest(&["caddy"])?.env("CADDY", fetched(&["caddy"])?)).map(drop)
 }
 
-/// HAProxy comes from Debian's package, which CONTRIBUTING.md lists for a release.
+/// HAProxy comes from Debian's package, which `xtask/README.md` lists for a release.
 #[test]
 fn haproxy_repeats_no_request() -> anyhow::Result<()> {
     if !can_run(&["haproxy", "-v"], "HAProxy") {
