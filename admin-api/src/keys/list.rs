@@ -13,10 +13,10 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use latchkey_api::keys::endpoint::{PathMatch, RequestLine};
-use latchkey_api::keys::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortBy};
+use latchkey_api::keys::list::{Group, Groups, KeyPage, PAGE_MAX};
 use latchkey_api::keys::requests::LeftOutByPath;
 use latchkey_api::keys::stuck_groups::stuck_groups;
-use latchkey_api::keys::{Cause, KeyState, KeySummary};
+use latchkey_api::keys::{Cause, KeyQuery, KeyState, KeySummary, SortBy};
 use latchkey_core::http::syntax::plain_host;
 
 use super::open::{WaitingKeys, open_keys, urgency};

@@ -1,7 +1,7 @@
 //! The dashboard's "Outages" page: a card for each time in the last day in which a rule's service
 //! was down.
 
-use latchkey_api::keys::list::KeyQuery;
+use latchkey_api::keys::KeyQuery;
 use latchkey_api::outages::{Outage, OutageList, WaitingClient};
 use latchkey_api::overview::Overview;
 use latchkey_api::overview::status::{Finding, FindingKind};

@@ -4,7 +4,7 @@
 use latchkey_api::audit::AuditQuery;
 use latchkey_api::client_reports::ReportQuery;
 use latchkey_api::duplicates::DuplicateQuery;
-use latchkey_api::keys::list::KeyQuery;
+use latchkey_api::keys::KeyQuery;
 use latchkey_api::text::in_reading_order;
 use percent_encoding::percent_decode_str;
 

@@ -1,8 +1,7 @@
 //! Filters are in the URL: you can share a view, bookmark it, and go back to it.
 
 use latchkey_api::Named as _;
-use latchkey_api::keys::list::KeyQuery;
-use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause, KeyState};
+use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause, KeyQuery, KeyState};
 use latchkey_api::text::in_reading_order;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -139,7 +138,7 @@ fn describe(query: &KeyQuery, name: &str, value: &str, write_time: fn(u64) -> St
 #[cfg(test)]
 mod tests {
     use latchkey_api::audit::{Action, AuditQuery};
-    use latchkey_api::keys::list::SortBy;
+    use latchkey_api::keys::SortBy;
 
     use super::*;
 

@@ -10,8 +10,8 @@
 
 use std::collections::HashMap;
 
-use latchkey_api::keys::KeySummary;
-use latchkey_api::keys::operations::{Proposal, ProposedChange};
+use latchkey_api::keys::operations::Proposal;
+use latchkey_api::keys::{KeySummary, ProposedChange};
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use latchkey_api::access::Role;
-use latchkey_api::keys::list::{KeyPage, KeyQuery};
+use latchkey_api::keys::KeyQuery;
+use latchkey_api::keys::list::KeyPage;
 use latchkey_api::keys::operations::Selected;
 use latchkey_api::keys::stuck_groups::StuckGroup;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Reply};

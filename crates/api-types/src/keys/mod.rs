@@ -10,6 +10,8 @@ pub mod list;
 pub mod lookup;
 pub mod operations;
 pub mod orders;
+mod proposed_change;
+mod query;
 pub mod requests;
 pub mod rerun;
 mod responses;
@@ -20,6 +22,8 @@ mod summary;
 
 pub use detail::{Happening, KeyDetail, MISSING_CONDITION, What};
 pub use headline::Headline;
+pub use proposed_change::ProposedChange;
+pub use query::{KeyQuery, SortBy};
 pub use responses::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
 pub use summary::{
     APPROVAL_LABEL, ASKING_LABEL, Cause, IDENTITY_DIGITS_MIN, KeyState, KeySummary, SentKey,

@@ -9,6 +9,7 @@ use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 
 use super::actions::KeyAction;
 use super::doubts::{Doubt, DoubtKind};
+use super::proposed_change::ProposedChange;
 use super::responses::HeaderLine;
 use super::summary::KeySummary;
 use crate::Open;
@@ -141,20 +142,6 @@ pub struct EndProposal {
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
     pub reason: String,
-}
-
-/// What a proposal would do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct ProposedChange {
-    /// `release`, `resolve`, `forget` or `reopen`.
-    pub action: Action,
-    /// The status to record.
-    pub status: Option<u16>,
-    /// Whether it records a response too.
-    pub has_response: bool,
-    /// Whether it also applies if a request is running.
-    pub force: bool,
 }
 
 /// Deletes a finished key. The next request with it runs as a new one.
@@ -378,25 +365,6 @@ impl Proposal {
         let lines: String =
             headers.iter().map(|header| format!("{}: {}\n", header.name, header.value)).collect();
         Some(format!("{lines}\n{body}"))
-    }
-}
-
-// === impl ProposedChange ===
-
-impl ProposedChange {
-    /// For example "record the status 201".
-    #[must_use]
-    pub fn phrase(self) -> String {
-        let what = match self.status {
-            Some(status) if self.has_response => {
-                format!("record the status {status} with a response")
-            }
-            Some(status) => format!("record the status {status}"),
-            None if self.action == Action::Forget => "delete the key".to_owned(),
-            None if self.action == Action::Reopen => "reopen the order".to_owned(),
-            None => "let the next retry run".to_owned(),
-        };
-        if self.force { what + ", even while a request runs" } else { what }
     }
 }
 

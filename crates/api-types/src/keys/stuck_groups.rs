@@ -12,7 +12,7 @@ use latchkey_basics::time_units::{MINUTE_US, SECOND_US};
 use serde::{Deserialize, Serialize};
 
 use super::endpoint::{RequestLine, common_pattern, without_ids};
-use super::list::KeyQuery;
+use super::query::KeyQuery;
 use super::requests::on_host;
 use super::summary::{Cause, KeyState, KeySummary};
 use crate::Open;

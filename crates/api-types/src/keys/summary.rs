@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
 use super::headline::Headline;
-use super::operations::ProposedChange;
+use super::proposed_change::ProposedChange;
 use crate::Open;
 
 /// The state of a key.

@@ -1,8 +1,8 @@
 //! Builds `latchkey` and curl commands for operators to copy. They list, show or change keys as the
 //! page does.
 
+use latchkey_api::keys::KeyQuery;
 use latchkey_api::keys::actions::KeyAction;
-use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::operations::SeenKey;
 use latchkey_api::{Named as _, PREFIX};
 

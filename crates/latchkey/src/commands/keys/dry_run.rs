@@ -1,11 +1,10 @@
 //! `latchkey keys release --dry-run`: shows what a release would ask you to confirm, and prints a
 //! command that releases these keys and no others.
 
-use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::doubts::DoubtKind;
-use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::operations::Selected;
 use latchkey_api::keys::stuck_groups::stuck_groups;
+use latchkey_api::keys::{KeyQuery, KeySummary};
 
 use super::change::{Wanted, describe, plan, select};
 use super::find::{Selection, Which};

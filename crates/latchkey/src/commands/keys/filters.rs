@@ -2,8 +2,7 @@
 //! keys share them.
 
 use clap::Args;
-use latchkey_api::keys::list::KeyQuery;
-use latchkey_api::keys::{Cause, KeyState};
+use latchkey_api::keys::{Cause, KeyQuery, KeyState};
 
 use crate::commands::shared::arguments::{named, named_hiding};
 use crate::commands::shared::since::{time_us, until_us};

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use latchkey_api::keys::list::{
-    FIND_MANY_MAX, FindKeys, FindManyKeys, FoundKeys, FoundManyKeys, KeyPage, KeyQuery, PAGE_MAX,
+    FIND_MANY_MAX, FindKeys, FindManyKeys, FoundKeys, FoundManyKeys, KeyPage, PAGE_MAX,
 };
-use latchkey_api::keys::{KeyDetail, KeySummary, is_identity};
+use latchkey_api::keys::{KeyDetail, KeyQuery, KeySummary, is_identity};
 use latchkey_api::problem::Code;
 
 use super::filters::Filters;

@@ -1,9 +1,9 @@
 //! Prints groups of stuck keys: under a list, with the flags that select each group, and before a
 //! change.
 
-use latchkey_api::keys::KeySummary;
-use latchkey_api::keys::list::{KeyPage, KeyQuery};
+use latchkey_api::keys::list::KeyPage;
 use latchkey_api::keys::stuck_groups::{EARLIER_UNKNOWN, StuckGroup, stuck_groups};
+use latchkey_api::keys::{KeyQuery, KeySummary};
 use latchkey_api::text::quoted;
 
 use crate::commands::shared::arguments::ServerArguments;

@@ -1,8 +1,8 @@
 //! `latchkey keys list`: lists the keys that have no final result yet, with filters and pages.
 
 use clap::Args;
-use latchkey_api::keys::KeyState;
-use latchkey_api::keys::list::{KeyPage, KeyQuery, SortBy};
+use latchkey_api::keys::list::KeyPage;
+use latchkey_api::keys::{KeyQuery, KeyState, SortBy};
 
 use super::filters::{Filters, StatusFilter};
 use super::key_table::table;

@@ -247,8 +247,7 @@ fn pairs(query: &impl Serialize) -> Vec<(String, String)> {
 
 #[cfg(test)]
 mod tests {
-    use latchkey_api::keys::KeyState;
-    use latchkey_api::keys::list::KeyQuery;
+    use latchkey_api::keys::{KeyQuery, KeyState};
 
     use super::*;
 

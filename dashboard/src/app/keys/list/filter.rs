@@ -2,8 +2,8 @@
 //! how many keys it has.
 
 use latchkey_api::Named as _;
-use latchkey_api::keys::list::{Group, Groups, KeyQuery};
-use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause};
+use latchkey_api::keys::list::{Group, Groups};
+use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause, KeyQuery};
 use leptos::prelude::*;
 use web_sys::HtmlInputElement;
 

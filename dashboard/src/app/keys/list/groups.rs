@@ -1,8 +1,9 @@
 //! The top of the list of keys: its stuck keys in groups, so that an operator can release the keys
 //! of one incident and no others.
 
+use latchkey_api::keys::KeyQuery;
 use latchkey_api::keys::actions::KeyAction;
-use latchkey_api::keys::list::{KeyPage, KeyQuery};
+use latchkey_api::keys::list::KeyPage;
 use latchkey_api::keys::stuck_groups::StuckGroup;
 use leptos::prelude::*;
 

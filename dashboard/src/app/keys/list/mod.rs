@@ -14,8 +14,9 @@ mod row;
 mod rows;
 mod table;
 
+use latchkey_api::keys::KeyQuery;
 use latchkey_api::keys::actions::KeyAction;
-use latchkey_api::keys::list::{Groups, KeyPage, KeyQuery, PAGE_MAX};
+use latchkey_api::keys::list::{Groups, KeyPage, PAGE_MAX};
 use leptos::prelude::*;
 
 use crate::app::browser::poll::{Poll, on_change, poll};

@@ -1,8 +1,7 @@
 //! Draws one row of the list of keys, with its checkbox and its link to the key's page.
 
 use latchkey_api::Open;
-use latchkey_api::keys::list::KeyQuery;
-use latchkey_api::keys::{Cause, KeyState, KeySummary};
+use latchkey_api::keys::{Cause, KeyQuery, KeyState, KeySummary};
 use latchkey_api::text::in_reading_order;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast as _;

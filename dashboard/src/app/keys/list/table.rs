@@ -1,6 +1,6 @@
 //! The table of keys, and its pages.
 
-use latchkey_api::keys::list::{KeyQuery, SortBy};
+use latchkey_api::keys::{KeyQuery, SortBy};
 use leptos::prelude::*;
 
 use super::export::ExportButton;
