@@ -15,10 +15,6 @@ use latchkey_core::time::StoreTime;
 
 use crate::time_text;
 
-/// The only doubt that may go away when you try again.
-pub(crate) const OTHER_KEYS_UNREADABLE: &str = "Latchkey cannot check whether the request has \
-    succeeded with another key, because the store did not return the other keys. Try again.";
-
 /// Converts a doubt of `core` about the key with this `record` into the API's doubt: its kind, its
 /// sentences, and the other key that it is about, if any.
 pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
@@ -104,7 +100,9 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             (DoubtKind::OldEvidence, fact, None)
         }
         doubt::Doubt::CannotCheck(Gap::Unreadable) => {
-            (DoubtKind::CannotCheck, OTHER_KEYS_UNREADABLE.to_owned(), None)
+            let fact = "Latchkey cannot check whether the request has succeeded with another key, \
+                        because the store did not return the other keys. Try again.";
+            (DoubtKind::CannotCheck, fact.to_owned(), None)
         }
         doubt::Doubt::CannotCheck(Gap::OtherClients) => {
             let fact = format!(

@@ -13,7 +13,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::record::FinalKind;
 use latchkey_core::record::Record;
 
-pub(crate) use facts::{OTHER_KEYS_UNREADABLE, shown};
+pub(crate) use facts::shown;
 pub(crate) use other_keys::{Search, other_keys};
 
 use crate::Admin;

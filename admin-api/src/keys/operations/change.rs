@@ -6,6 +6,7 @@
 use latchkey_api::audit::{Action, AuditedKey, RecordedResponse};
 use latchkey_api::keys::doubts::Doubt;
 use latchkey_api::keys::operations::{Proposal, SeenKey};
+use latchkey_core::doubt::Gap;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use latchkey_core::record::{Fence, Outcome, Record};
@@ -31,6 +32,9 @@ pub(crate) struct Change {
     pub(super) force: bool,
     /// The doubts (facts that speak against the change) that the operator has overridden.
     pub(super) despite: Vec<Doubt>,
+    /// Why the search for other keys with its label was incomplete, if it was. This is the cause of
+    /// a doubt of the kind `cannot_check`.
+    pub(crate) gap: Option<Gap>,
     /// The HTTP status that a resolution records.
     pub(super) status: Option<u16>,
     /// What the audit log keeps of the response that a resolution records.
@@ -84,6 +88,7 @@ impl Change {
             action,
             force,
             despite: Vec::new(),
+            gap: None,
             status: what.outcome().map(Outcome::status),
             response: what.outcome().and_then(supplied::recorded),
             keep_days: if let What::Keep { days } = what { Some(*days) } else { None },

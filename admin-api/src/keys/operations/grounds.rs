@@ -64,10 +64,11 @@ impl Grounds {
     /// Why nothing was changed, and what to do.
     pub(super) fn objection(&self, standing: &[Doubt]) -> String {
         let facts: Vec<_> = standing.iter().map(|doubt| doubt.fact.as_str()).collect();
-        let kinds: Vec<_> = doubts::kinds(standing).into_iter().map(DoubtKind::name).collect();
+        let kinds = doubts::kinds(standing);
+        let names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
         let how = match self {
             Self::OneKey { .. } => "If you are sure, repeat the change",
-            Self::Selection { .. } if kinds == [DoubtKind::StillWorking.name()] => {
+            Self::Selection { .. } if kinds == [DoubtKind::StillWorking] => {
                 "If you are sure, repeat the change"
             }
             Self::Selection { .. }
@@ -79,7 +80,7 @@ impl Grounds {
         format!(
             "{} Nothing was changed. {how} with --despite {}, or `despite` in the API.",
             facts.join(" "),
-            kinds.join(",")
+            names.join(",")
         )
     }
 }

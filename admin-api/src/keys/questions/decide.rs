@@ -10,9 +10,10 @@
 
 use std::sync::Arc;
 
+use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_api::problem::Code;
-use latchkey_core::doubt::{Case, Decision, Evidence, NamedBy};
+use latchkey_core::doubt::{Case, Decision, Evidence, Gap, NamedBy};
 use latchkey_core::label::Standing;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
 use latchkey_core::record::{FinalKind, Outcome, Record};
@@ -29,7 +30,7 @@ use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::auth::{Actor, names};
 use crate::http::problem::ApiResult;
-use crate::keys::doubts::{OTHER_KEYS_UNREADABLE, Search, of_case, other_keys};
+use crate::keys::doubts::{Search, of_case, other_keys};
 use crate::keys::operations::{Grounds, Requester, Target, What, commit, prepare, supplied};
 use crate::questions::answer::{DoneResult, InvalidResult, kind_of, printable};
 use crate::questions::history::AskedAttempt;
@@ -238,9 +239,12 @@ async fn change_key(
     let target = Target::of(identity, &record);
     let requester = Requester { actor: &actor, reason: &reason };
     let change = prepare(admin, requester, target, what, Instant::now() + STORE_TIMEOUT).await?;
+    let gap = change.gap;
     let is_bulk = false;
     let mut results = commit(Arc::clone(admin), &actor, &reason, vec![change], is_bulk).await?;
-    Ok(results.pop().map_or(Next::AskAgain(String::new()), |operated| next_after(&operated, key)))
+    Ok(results
+        .pop()
+        .map_or(Next::AskAgain(String::new()), |operated| next_after(&operated, gap, key)))
 }
 
 /// What the history says about an answer that came after somebody else's decision. If the key is
@@ -268,8 +272,9 @@ async fn too_late(
          happened.")
 }
 
-/// What follows the answer, given the outcome of the change that it has caused.
-fn next_after(operated: &Operated, key: &AskedKey<'_>) -> Next {
+/// What follows the answer, given the outcome of the change that it has caused. `gap` says why
+/// the search for other keys with the label was incomplete.
+fn next_after(operated: &Operated, gap: Option<Gap>, key: &AskedKey<'_>) -> Next {
     match operated.outcome.or_unknown() {
         OperationOutcome::Resolved => Next::Nothing("The key is resolved.".to_owned()),
         OperationOutcome::Released => {
@@ -281,9 +286,10 @@ fn next_after(operated: &Operated, key: &AskedKey<'_>) -> Next {
                 .to_owned(),
         ),
         OperationOutcome::Refused if !operated.doubts.is_empty() => {
-            let facts: Vec<&str> =
-                operated.doubts.iter().map(|doubt| doubt.fact.as_str()).collect();
-            if facts == [OTHER_KEYS_UNREADABLE] {
+            // Only a failed read may go away by itself.
+            let is_only_doubt =
+                operated.doubts.iter().all(|doubt| doubt.kind == DoubtKind::CannotCheck);
+            if gap == Some(Gap::Unreadable) && is_only_doubt {
                 return Next::AskAgain(
                     "The store did not return the other keys with its label.".to_owned(),
                 );
@@ -292,6 +298,8 @@ fn next_after(operated: &Operated, key: &AskedKey<'_>) -> Next {
                 let why = "The record may be the work of another key with this label.";
                 return Next::LeaveToPerson(why.to_owned());
             }
+            let facts: Vec<&str> =
+                operated.doubts.iter().map(|doubt| doubt.fact.as_str()).collect();
             Next::LeaveToPerson(format!(
                 "A doubt speaks against the answer. {}",
                 printable(&facts.join(" "))

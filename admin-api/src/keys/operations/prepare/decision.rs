@@ -54,6 +54,7 @@ impl PendingDecision<'_> {
                 Some(others) => others,
                 None => self.find_other_keys().await,
             };
+            self.change.gap = others.gap;
 
             let weighed = self.weigh(&others);
             if !weighed.standing.is_empty() {
