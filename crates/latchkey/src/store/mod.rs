@@ -22,10 +22,11 @@ use crate::config::Config;
 use crate::text::time;
 use latchkey_admin_api::token_texts;
 
-/// `latchkey up` hides this line of its server's log.
-pub(crate) const NEW_STORE_WARNING: &str = "store opened, and it is new. If you expected keys in \
-    it, stop the server: their retries would run again. Set `store_must_exist` to forbid a new \
-    store";
+/// The log's target for [`NEW_STORE_WARNING`], which `latchkey up` turns off.
+pub(crate) const NEW_STORE_TARGET: &str = "latchkey::store::new";
+
+const NEW_STORE_WARNING: &str = "store opened, and it is new. If you expected keys in it, stop the \
+    server: their retries would run again. Set `store_must_exist` to forbid a new store";
 
 const NO_STAMP_FILE: &str = "`data_dir` has no `last-write` file, so this start cannot tell the \
     store from an old copy. That is right for a new server. Otherwise stop the server, and bring \
@@ -174,7 +175,7 @@ fn log_opened(location: &str, found: &Found, expected: Option<Expected>) {
             "store opened"
         ),
         None if found.has_data => info!(store = location, "store opened"),
-        None => warn!(store = location, "{NEW_STORE_WARNING}"),
+        None => warn!(target: NEW_STORE_TARGET, store = location, "{NEW_STORE_WARNING}"),
     }
 }
 

@@ -14,9 +14,12 @@ use super::arguments::UpArguments;
 use super::child::{Child, command};
 use super::gateway::Gateway;
 use crate::config::WEBHOOK_SECRET_VARIABLE;
+use crate::store::NEW_STORE_TARGET;
 
 /// Returns the server when it is ready, and how to open its dashboard.
 pub(super) async fn start(arguments: &UpArguments, gateway: &Gateway) -> Result<(Child, String)> {
+    // A new store is no mistake here.
+    let log_filter = format!("warn,{NEW_STORE_TARGET}=off");
     let mut command = command(&std::env::current_exe()?);
     command
         .args([
@@ -24,7 +27,7 @@ pub(super) async fn start(arguments: &UpArguments, gateway: &Gateway) -> Result<
             "--metrics-listen",
             "off",
             "--log",
-            "warn",
+            &log_filter,
             "--store-must-exist=false",
             "--data-dir",
         ])
@@ -77,13 +80,8 @@ fn pass_webhook_settings(command: &mut Command, arguments: &UpArguments, gateway
     }
 }
 
-/// What `up` logs of a line of the server's log. Empty for a line to hide.
+/// What `up` logs of a line of the server's log.
 fn shorten(line: &str) -> &str {
-    // A new store is no mistake here.
-    if line.contains(crate::store::NEW_STORE_WARNING) {
-        return "";
-    }
-
     // `up` prints a time of its own.
     match line.split_once(' ') {
         Some((time, rest)) if humantime::parse_rfc3339(time).is_ok() => rest.trim_start(),
