@@ -99,9 +99,7 @@ pub use questions::lookup::{Found, Wanted, try_lookup};
 pub use questions::question::{Question, Questioner};
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
 pub use settings::{AdminSettings, Dashboard, ManualFiles, REDACTED, Rights, SsoSettings};
-pub use settlements::{
-    SettlementWorker, WorkerError, encode_file, restore_columns, run_as_file_reader,
-};
+pub use settlements::{SettlementWorker, WorkerError};
 #[cfg(feature = "simulated")]
 pub use webhooks::Network;
 pub use webhooks::{Lookup, WebhookSecrets, WebhookSettings, WebhookUrl, host_of};
@@ -213,13 +211,13 @@ impl AdminPlane {
         self
     }
 
-    /// A plane whose calls go to `network`. From now on, this process reads uploaded files itself.
+    /// A plane whose calls go to `network`. It reads uploaded files without a child process.
     #[cfg(feature = "simulated")]
     #[must_use]
     pub fn simulated(mut self, network: Network) -> Self {
-        settlements::read_files_in_this_process();
         if let Some(admin) = Arc::get_mut(&mut self.0) {
             admin.webhooks.network = Some(network);
+            admin.settlements.read_files_in_this_process();
         }
         self
     }

@@ -3,8 +3,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use latchkey_admin_api::encode_file;
 use latchkey_core::record::OnAmbiguous;
+use latchkey_settlements::encode_file;
 use serde_json::{Value, json};
 
 use crate::judge::Promise;

@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::try_unfold;
-use latchkey_api::csv::{FORMULA_STARTS, csv_line};
+use latchkey_api::csv::{BYTE_ORDER_MARK, FORMULA_STARTS, csv_line};
 use latchkey_api::problem::Code;
 use latchkey_api::text::shown;
 
@@ -18,9 +18,6 @@ use crate::Admin;
 use crate::auth::{Actor, Proof};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::slots::Slot;
-
-/// Without it, Excel does not read a file as UTF-8.
-const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// The most downloads of one user at a time. An auditor may want the audit log and the list of
 /// duplicates at once.

@@ -5,9 +5,10 @@
 //! A preview stores nothing. It returns a digest of each change, and a start makes only the changes
 //! with these digests. So any server can take either request.
 //!
-//! This file has the handlers. Its modules are in layers: `file` reads the cells, `upload` limits
-//! their memory, `plan` decides, and `run` stores the decisions and carries them out. `selection`
-//! makes such decisions from selected keys instead. Keys change only through `keys::operations`.
+//! This file has the handlers. `upload` limits the memory for a file, and `keys` loads the keys. The
+//! crate `latchkey-settlements` makes a plan from both, which `doubts` and `approvals` check against
+//! the store. `run` stores the decisions and carries them out. `selection` makes such decisions from
+//! selected keys instead. Keys change only through `keys::operations`.
 //!
 //! A settlement stores its lines in batches (`Part`), and a line that changes a key has a *step*.
 
@@ -18,12 +19,14 @@ use axum::extract::{Path, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use latchkey_api::audit::Action;
+use latchkey_api::keys::operations::SuppliedResponse;
 use latchkey_api::problem::Code;
 use latchkey_api::selections::StartSelection;
 use latchkey_api::settlements::{
     PreviewSettlement, SettleChoices, Settlement, SettlementList, SettlementPreview,
     SettlementState, StartSettlement,
 };
+use latchkey_settlements::{FileError, Plan};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -36,20 +39,16 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::http::slots::Slots;
 use crate::keys::operations;
 use crate::{Admin, audit};
-use plan::approvals::note_approvals;
-use plan::doubts::drop_doubted_changes;
 
-mod file;
-mod plan;
+mod approvals;
+mod doubts;
+mod keys;
 mod run;
 mod selection;
 mod upload;
 
-pub use file::reader::child::run_as_file_reader;
-#[cfg(feature = "simulated")]
-pub(crate) use file::reader::read_files_in_this_process;
-use plan::Plan;
-pub use run::columns::restore_columns;
+use approvals::note_approvals;
+use doubts::drop_doubted_changes;
 use run::parts::Part;
 use run::progress::Progress;
 pub use run::worker::{SettlementWorker, WorkerError};
@@ -81,10 +80,15 @@ pub(crate) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(delete))
 }
 
-/// A file as requests carry it.
-#[must_use]
-pub fn encode_file(bytes: &[u8]) -> String {
-    data_encoding::BASE64.encode(bytes)
+#[cfg(feature = "simulated")]
+impl Settlements {
+    pub(crate) const fn read_files_in_this_process(&mut self) {
+        self.uploads.reads_in_this_process = true;
+    }
+}
+
+fn check_response(status: u16, response: Option<SuppliedResponse>) -> Result<(), String> {
+    operations::supplied::outcome(status, response).map(drop).map_err(|error| error.detail)
 }
 
 /// Matches the file with all open keys, and gives the plan to `finish`. It also returns two
@@ -98,23 +102,17 @@ async fn planned<T: Send + 'static>(
     finish: impl FnOnce(Plan) -> T + Send + 'static,
 ) -> ApiResult<(T, OwnedSemaphorePermit, Lane)> {
     let Uploader { actor, turn } = uploader;
-    let (records, mut lane) = admin.settlements.uploads.read(file, &choices).await?;
-    let keys = plan::keys::open(admin, &actor.changes(), &choices.rule, &mut lane).await?;
+    let (cells, mut lane) = admin.settlements.uploads.read(file, &choices).await?;
+    let keys = keys::open(admin, &actor.changes(), &choices.rule, &mut lane).await?;
     let now = admin.driver.moment().now;
 
     // This thread goes on if the operator hangs up, so it holds the turn and the lane.
     let planning = tokio::task::spawn_blocking(move || {
-        let table = file::table(&records, &choices.sheet)?;
-        drop(records);
-        // Reject the name of a column that the file does not have.
-        for name in &choices.keep_columns {
-            table.column(name)?;
-        }
-        Ok((Plan::new(table, keys, choices, now)?, turn, lane))
+        Ok((Plan::new(cells, keys, choices, now, check_response)?, turn, lane))
     });
     let (mut plan, turn, lane) = planning
         .await
-        .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
+        .unwrap_or_else(|_| Err(FileError::invalid_structure()))
         .map_err(upload::rejected)?;
 
     drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
@@ -142,7 +140,7 @@ async fn show_preview(
     let PreviewSettlement { file, choices, with_csv } = request;
     // Texts and numbers, which serialise.
     let finish =
-        move |plan| serde_json::to_vec(&plan::preview::of(plan, with_csv)).unwrap_or_default();
+        move |plan: Plan| serde_json::to_vec(&plan.into_preview(with_csv)).unwrap_or_default();
     let (json, turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
     Ok(([(CONTENT_TYPE, "application/json")], upload::keep_turn_until_sent(json, turn)))
 }
@@ -167,9 +165,8 @@ async fn start(
     let name = name.chars().filter(|c| !c.is_control()).take(NAME_MAX).collect();
 
     let finish = move |mut plan: Plan| {
-        plan::preview::keep_seen(&mut plan, &seen);
-        run::columns::empty_unneeded(&mut plan);
-        (plan.tally(), run::parts::split(plan))
+        plan.keep_seen(&seen);
+        (plan.tally(), run::parts::split(plan.into_result()))
     };
     let ((tally, parts), _turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
     if parts.iter().flat_map(Part::steps).next().is_none() {

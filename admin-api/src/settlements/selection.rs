@@ -6,9 +6,9 @@
 
 use latchkey_api::keys::operations::{BULK_MAX, Selected};
 use latchkey_api::selections::{SELECTION_MAX, SelectionChange};
+use latchkey_api::text::count;
+use latchkey_settlements::{LineVerdict, Paid, Tally};
 
-use super::plan::response::Paid;
-use super::plan::verdict::{LineVerdict, Tally, count};
 use super::run::parts::{PART_BYTES, Part, SavedLine, Step};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::names::identity;
@@ -65,8 +65,8 @@ impl Template {
 /// `keys`.
 pub(super) fn split(keys: &[Selected], change: SelectionChange) -> ApiResult<(Tally, Vec<Part>)> {
     if keys.is_empty() || keys.len() > SELECTION_MAX {
-        let number = count(keys.len());
-        let most = count(SELECTION_MAX);
+        let number = count(keys.len() as u64);
+        let most = count(SELECTION_MAX as u64);
         let why = format!("keys: {number} is out of range. Select 1 to {most} keys.");
         return Err(ApiError::unprocessable(why));
     }
@@ -78,8 +78,8 @@ pub(super) fn split(keys: &[Selected], change: SelectionChange) -> ApiResult<(Ta
     if keys.len() > keys_max {
         return Err(ApiError::unprocessable(format!(
             "The response is too long for {} keys. Shorten it, or select up to {} keys at a time.",
-            count(keys.len()),
-            count(keys_max)
+            count(keys.len() as u64),
+            count(keys_max as u64)
         )));
     }
 

@@ -4,11 +4,10 @@
 //! A *lane* is a semaphore permit to process one file, with a budget of memory and processor time.
 //! A *turn* is an operator's permit to have one file in the server.
 //!
-//! Payments need the same server, which the Helm chart limits to 512 MiB. So a file is read in [a
-//! process of its own](super::file::reader), and only in a lane. Every file begins in one of the
-//! small lanes. A file that needs more memory or time than these allow waits for the only large
-//! lane, and is read again. So a slow file holds a small lane for a second, and then delays only
-//! other large files.
+//! Payments need the same server, which the Helm chart limits to 512 MiB. So a file is read in a
+//! process of its own, and only in a lane. Every file begins in one of the small lanes. A file that
+//! needs more memory or time than these allow waits for the only large lane, and is read again. So a
+//! slow file holds a small lane for a second, and then delays only other large files.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -19,25 +18,22 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::SettleChoices;
+use latchkey_settlements::{Cells, FileError, Limits, RECORDS_BYTES_MAX};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use super::file::reader;
-use super::file::reader::{Limits, ReadError};
 use crate::Admin;
 use crate::auth::Actor;
 use crate::auth::extract::Operator;
 use crate::http::problem::{ApiError, ApiResult};
-use crate::settlements::file;
 
 const SMALL_LANES: usize = 2;
 
 const SMALL: Limits = Limits { memory_mib: 32, processor_s: 1, records_bytes: 2 << 20 };
 
 /// A file gets 1 s in a small lane and 7 s here, so it is rejected within 8 s.
-const LARGE: Limits =
-    Limits { memory_mib: 192, processor_s: 7, records_bytes: file::RECORDS_BYTES_MAX };
+const LARGE: Limits = Limits { memory_mib: 192, processor_s: 7, records_bytes: RECORDS_BYTES_MAX };
 
 /// What the server's own table and plan may cost in a small lane, in bytes.
 const SMALL_PLAN_BYTES_MAX: usize = 16 << 20;
@@ -57,6 +53,9 @@ pub(super) struct Uploads {
     large_lane: Arc<Semaphore>,
     /// One turn for each operator who has a request, by name.
     turns: Mutex<HashMap<String, Weak<Semaphore>>>,
+    /// Whether files are parsed without a child process. The programs of this crate's tests and of
+    /// the simulation are not `latchkey`, so they cannot start one. The tests of the command line do.
+    pub(super) reads_in_this_process: bool,
 }
 
 /// An operator whose turn it is. Each operator has one file at a time, so nobody takes all lanes. A
@@ -98,46 +97,56 @@ impl Default for Uploads {
             small_lanes: Arc::new(Semaphore::new(SMALL_LANES)),
             large_lane: Arc::new(Semaphore::new(1)),
             turns: Mutex::default(),
+            reads_in_this_process: cfg!(test),
         }
     }
 }
 
 impl Uploads {
-    /// Reads a file in Base64. Returns its encoded cells, the records, for [`file::table`], and the
-    /// lane to use them in.
+    /// Reads a file in Base64. Returns its cells, and the lane to use them in.
     pub(super) async fn read(
         &self,
         base64: String,
         choices: &SettleChoices,
-    ) -> ApiResult<(Vec<u8>, Lane)> {
-        let encoding = file::encoding::chosen(&choices.encoding).map_err(rejected)?;
-        let base64 = Bytes::from(base64);
+    ) -> ApiResult<(Cells, Lane)> {
         let permit = wait_for(&self.small_lanes).await?;
-        let records_of_small_lane = match reader::read(base64.clone(), encoding, SMALL).await {
-            Ok(records) => {
+        let cells_of_small_lane = match self.parse(&base64, choices, SMALL).await {
+            Ok(cells) => {
                 // Each line can get its own copy of the templates.
                 let templates_bytes = serde_json::to_string(choices).map_or(0, |json| json.len());
-                let file_bytes = file::cost(&records, LINE_BYTES + templates_bytes);
+                let file_bytes = cells.cost(LINE_BYTES + templates_bytes);
                 if file_bytes <= SMALL_PLAN_BYTES_MAX {
                     let large_lane = Some(Arc::clone(&self.large_lane));
-                    return Ok((records, Lane { permit, large_lane, file_bytes }));
+                    return Ok((cells, Lane { permit, large_lane, file_bytes }));
                 }
                 // The file was read, but its table needs the large lane.
-                Some(records)
+                Some(cells)
             }
             // The file must be read again, with the large lane's limits.
-            Err(ReadError::Memory | ReadError::Time) => None,
-            Err(error) => return Err(not_read(error)),
+            Err(FileError::Memory | FileError::Time) => None,
+            Err(error) => return Err(rejected(error)),
         };
 
         // Small files go on while this one waits.
         drop(permit);
         let permit = wait_for(&self.large_lane).await?;
-        let records = match records_of_small_lane {
-            Some(records) => records,
-            None => reader::read(base64, encoding, LARGE).await.map_err(not_read)?,
+        let cells = match cells_of_small_lane {
+            Some(cells) => cells,
+            None => self.parse(&base64, choices, LARGE).await.map_err(rejected)?,
         };
-        Ok((records, Lane { permit, large_lane: None, file_bytes: 0 }))
+        Ok((cells, Lane { permit, large_lane: None, file_bytes: 0 }))
+    }
+
+    async fn parse(
+        &self,
+        base64: &str,
+        choices: &SettleChoices,
+        limits: Limits,
+    ) -> Result<Cells, FileError> {
+        if self.reads_in_this_process {
+            return Cells::read(base64, &choices.encoding);
+        }
+        Cells::read_in_child(base64, &choices.encoding, limits).await
     }
 
     fn turn_of(&self, operator: &str) -> Arc<Semaphore> {
@@ -190,16 +199,8 @@ async fn wait_for(permits: &Arc<Semaphore>) -> ApiResult<OwnedSemaphorePermit> {
     }
 }
 
-/// The error for a file, or for choices, that the operator must correct.
-pub(super) fn rejected(why: String) -> ApiError {
-    if file::encoding::is_cause_of(&why) {
-        ApiError::wrong_encoding(why)
-    } else {
-        ApiError::unprocessable(why)
-    }
-}
-
-fn not_read(error: ReadError) -> ApiError {
+/// The response for a file that gave no plan.
+pub(super) fn rejected(error: FileError) -> ApiError {
     let too_costly = |cost: String| {
         tracing::warn!(cost, "refused a file that is too costly to read");
         ApiError::unprocessable(format!(
@@ -207,10 +208,11 @@ fn not_read(error: ReadError) -> ApiError {
         ))
     };
     match error {
-        ReadError::Memory => too_costly(format!("{} MiB of memory", LARGE.memory_mib)),
-        ReadError::Time => too_costly(format!("{} s", LARGE.processor_s)),
-        ReadError::Panic => ApiError::unprocessable(file::damaged(&"its structure is invalid")),
-        ReadError::Process(why) => {
+        FileError::Invalid(why) => ApiError::unprocessable(why),
+        FileError::Encoding(why) => ApiError::wrong_encoding(why),
+        FileError::Memory => too_costly(format!("{} MiB of memory", LARGE.memory_mib)),
+        FileError::Time => too_costly(format!("{} s", LARGE.processor_s)),
+        FileError::Process(why) => {
             tracing::warn!(why, "the process that reads a file has failed");
             let why = format!(
                 "The process that reads the file has failed: {why}. Nothing was changed. Try \

@@ -3,6 +3,9 @@
 
 use std::fmt::Write as _;
 
+/// Without this mark at its start, Excel does not read a CSV file as UTF-8.
+pub const BYTE_ORDER_MARK: &str = "\u{feff}";
+
 /// What a spreadsheet takes for the start of a formula.
 pub const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
 

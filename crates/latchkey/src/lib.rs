@@ -47,7 +47,7 @@ mod upstream;
 /// Runs this process's command.
 pub fn main() -> ExitCode {
     // A server starts this program again, with limits on memory and time, to read an uploaded file.
-    if let Some(code) = latchkey_admin_api::run_as_file_reader() {
+    if let Some(code) = latchkey_settlements::run_as_file_reader() {
         return code;
     }
     let mut command_line = help::with_groups(cli::Cli::command());

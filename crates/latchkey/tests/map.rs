@@ -10,8 +10,9 @@ use latchkey_state::Collection;
 const MAP: &str = include_str!("../../../docs/architecture.md");
 
 /// The source folders whose `lib.rs` has a table of layers.
-const SOURCES: [&str; 7] = [
+const SOURCES: [&str; 8] = [
     "crates/recordings/src",
+    "crates/settlements/src",
     "crates/core/src",
     "plugin/src",
     "crates/state/src",
@@ -22,6 +23,18 @@ const SOURCES: [&str; 7] = [
 
 /// The other source folders.
 const OTHER_SOURCES: [&str; 3] = ["crates/api-types/src", "dashboard/src", "tests/src"];
+
+/// The crates through which each payment goes.
+const PAYMENT_CRATES: [&str; 3] = ["latchkey-plugin", "latchkey-core", "latchkey-state"];
+
+/// The crates without which payments are still guarded.
+const OPTIONAL_CRATES: [&str; 5] = [
+    "latchkey-admin-api",
+    "latchkey-dashboard",
+    "latchkey-envoy-files",
+    "latchkey-recordings",
+    "latchkey-settlements",
+];
 
 /// A reader can still take in a folder of this size at a glance.
 const ENTRIES_MAX: usize = 22;
@@ -84,6 +97,41 @@ fn imports(module: &Path) -> BTreeSet<String> {
         }
     }
     imports
+}
+
+/// `name` and all of our crates that it needs, directly or through others, also for its tests.
+fn needed_crates(name: &str) -> BTreeSet<String> {
+    let lock: toml::Table = toml::from_str(include_str!("../../../Cargo.lock")).unwrap();
+    let packages = lock["package"].as_array().unwrap();
+
+    let mut needed = BTreeSet::new();
+    let mut unread = vec![name];
+    while let Some(name) = unread.pop() {
+        let package = packages.iter().find(|package| package["name"].as_str() == Some(name));
+        let package = package.unwrap_or_else(|| panic!("Cargo.lock has no crate {name}"));
+        if needed.insert(name.to_owned())
+            && let Some(dependencies) = package.get("dependencies")
+        {
+            let names = dependencies.as_array().unwrap().iter().filter_map(toml::Value::as_str);
+            unread.extend(names.filter(|name| name.starts_with("latchkey")));
+        }
+    }
+    needed
+}
+
+#[test]
+fn the_crates_of_a_payment_depend_on_no_optional_part() {
+    for name in PAYMENT_CRATES {
+        let needed = needed_crates(name);
+        for optional in OPTIONAL_CRATES {
+            assert!(!needed.contains(optional), "{name} depends on {optional}");
+        }
+    }
+}
+
+#[test]
+fn settling_from_files_knows_no_store() {
+    assert!(!needed_crates("latchkey-settlements").contains("latchkey-state"));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use futures_util::stream::try_unfold;
+use latchkey_api::csv::BYTE_ORDER_MARK;
 use latchkey_api::problem::Code;
 
 use super::parts;
@@ -14,7 +15,6 @@ use crate::Admin;
 use crate::auth::{Actor, Proof};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::slots::Slot;
-use crate::settlements::file::BYTE_ORDER_MARK;
 
 /// How many results one operator can download at once.
 const DOWNLOADS_MAX: usize = 4;

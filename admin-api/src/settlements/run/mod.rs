@@ -4,7 +4,6 @@
 //! This folder takes its decisions from a finished plan. It never matches a line with a key.
 
 mod actor;
-pub(crate) mod columns;
 pub(crate) mod download;
 pub(crate) mod parts;
 pub(crate) mod progress;

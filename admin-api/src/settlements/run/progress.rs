@@ -8,6 +8,7 @@
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::{Settlement, SettlementState};
 use latchkey_core::time::StoreTime;
+use latchkey_settlements::{LineVerdict, Tally};
 use latchkey_state::collections::SETTLEMENT_KEPT_US;
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name};
@@ -19,7 +20,6 @@ use crate::auth::scope::Scope;
 use crate::auth::{Actor, Proof};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::secrets::random::random_hex;
-use crate::settlements::plan::verdict::{LineVerdict, Tally};
 
 /// The most settlements that the store keeps, in all namespaces together.
 pub(super) const SETTLEMENTS_MAX: usize = 200;

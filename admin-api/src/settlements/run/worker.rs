@@ -21,6 +21,7 @@ use latchkey_core::doubt::OtherKeys;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{CompletedBy, State};
 use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_settlements::LineVerdict;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, sleep};
 
@@ -33,7 +34,6 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::operations::{Grounds, Requester, Target, What, supplied};
 use crate::keys::{READ_AT_ONCE, operations};
 use crate::secrets::random::random_hex;
-use crate::settlements::plan::verdict::LineVerdict;
 
 const LEASE_US: u64 = 5 * SECOND_US;
 

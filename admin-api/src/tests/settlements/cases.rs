@@ -1,13 +1,13 @@
 //! What a file does to one stuck key. Each case runs as CSV, xlsx and ods.
 
 use latchkey_core::record::ExecutionId;
+use latchkey_settlements::encode_file;
 use serde_json::{Value, json};
 
 use super::super::world::{SECOND_US, World, derived_key, identity};
 use super::formats::{Format, Sheet, zip};
 use super::requests::{End, request, send, state_of};
 use super::{finish, try_preview};
-use crate::encode_file;
 
 /// What has happened besides the stuck key. All requests are sent at 08:00, and files are read at 08:10.
 #[derive(Clone, Copy)]

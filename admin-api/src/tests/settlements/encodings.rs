@@ -1,12 +1,12 @@
 //! The encodings of CSV files, and cells with invalid bytes.
 
 use encoding_rs::WINDOWS_1252;
+use latchkey_settlements::encode_file;
 use serde_json::{Value, json};
 
 use super::super::world::World;
 use super::formats::{Format, Sheet};
 use super::{choices, finish, hold, state, try_preview};
-use crate::encode_file;
 
 /// The orders `A72` and `Zürich-1` are stuck.
 async fn world() -> World {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use latchkey_api::audit::{Action, Phase};
 use latchkey_core::operation::{FailKind, FilterEvent, Reply};
 use latchkey_core::record::OnAmbiguous;
+use latchkey_settlements::encode_file;
 use serde_json::{Value, json};
 
 use super::world::{Response, World, claim, fail, identity};
-use crate::encode_file;
 
 mod cases;
 mod encodings;

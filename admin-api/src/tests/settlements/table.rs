@@ -1,11 +1,11 @@
 //! The table that an operator confirms.
 
+use latchkey_settlements::encode_file;
 use serde_json::{Value, json};
 
 use super::super::world::{SECOND_US, World, identity};
 use super::requests::{End, request, send};
 use super::{choices, finish, held, hold, preview, result, start, state};
-use crate::encode_file;
 
 fn by_order() -> Value {
     json!({ "template": "{order}", "paid": ["paid"], "unpaid": ["failed"] })

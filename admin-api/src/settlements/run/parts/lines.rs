@@ -9,25 +9,17 @@ use latchkey_api::csv::csv_line;
 use latchkey_api::keys::operations::{BULK_MAX, SeenKey};
 use latchkey_core::doubt::Evidence;
 use latchkey_core::key::identity::Identity;
+use latchkey_settlements::{KeyChange, LineVerdict, Paid, ResultFile, ResultLine};
 use serde::{Deserialize, Serialize};
 
 use crate::http::problem::ApiResult;
-use crate::settlements::file::time::to_the_second;
-use crate::settlements::plan::Plan;
-use crate::settlements::plan::response::Paid;
-use crate::settlements::plan::verdict::{LineVerdict, count};
 
 /// A part ends after this many bytes, so that no claim waits long behind it.
 pub(crate) const PART_BYTES: usize = 128 << 10;
 
-/// How many stuck keys without a line the result names. Each of them takes room in the store.
-const KEYS_WITHOUT_LINE_MAX: usize = 5_000;
 const KEYS_WITHOUT_LINE_PER_PART: usize = 500;
 
 const SELECTION_SEPARATOR: char = ',';
-
-/// The result of a stuck key without a line.
-pub(crate) const NOT_IN_FILE: &str = "not_in_file";
 
 /// A batch of lines. The parts in their order make up the CSV file with the settlement's result.
 #[derive(Serialize, Deserialize)]
@@ -79,83 +71,44 @@ pub(crate) struct Step {
     pub(crate) keep_days: Option<u32>,
 }
 
-/// Cuts a plan's lines into parts, each limited in its bytes and steps. The last parts name the
+/// Cuts a file's lines into parts, each limited in its bytes and steps. The last parts name the
 /// stuck keys that the file does not mention.
-pub(crate) fn split(plan: Plan) -> Vec<Part> {
-    let absent = describe_keys_without_line(&plan);
-    let Plan { table, keys, rulings, .. } = plan;
-    let separator = table.separator;
-    let width =
-        table.lines.iter().map(|line| line.cells.len()).fold(table.columns.len(), usize::max);
-    let text = |cells: &[String]| {
-        let cells: Vec<_> =
-            (0..width).map(|column| cells.get(column).map_or("", String::as_str)).collect();
-        csv_line(&cells, separator)
-    };
+pub(crate) fn split(file: ResultFile) -> Vec<Part> {
+    let ResultFile { separator, header, lines, keys_without_line } = file;
 
     let mut parts = Vec::new();
-    let mut part = Part { header: Some(text(&table.columns)), ..Part::empty(separator) };
+    let mut part = Part { header: Some(header), ..Part::empty(separator) };
     let mut bytes = 0;
     let mut steps = 0;
-    for (line, ruling) in table.lines.iter().zip(rulings) {
+    for ResultLine { text, verdict, detail, change } in lines {
         if bytes >= PART_BYTES || steps == BULK_MAX {
             parts.push(std::mem::replace(&mut part, Part::empty(separator)));
             bytes = 0;
             steps = 0;
         }
 
-        let key = ruling.changed_key().map(|index| &keys[index]);
-        let step = key.map(|key| Step {
-            identity: key.identity.to_hex(),
-            seen: key.seen(),
-            proposal: ruling.approval.map(|approval| approval.waiting_id),
-            paid: ruling.paid,
-            evidence: ruling.evidence,
+        let step = change.map(|KeyChange { identity, seen, proposal, paid, evidence }| Step {
+            identity: identity.to_hex(),
+            seen,
+            proposal,
+            paid,
+            evidence,
             is_selected: false,
             force: false,
             keep_days: None,
         });
-        let line = SavedLine {
-            text: text(&line.cells),
-            verdict: ruling.verdict,
-            detail: ruling.detail,
-            step,
-            planned: None,
-        };
+        let line = SavedLine { text, verdict, detail, step, planned: None };
 
         bytes += serde_json::to_string(&line).map_or(0, |json| json.len());
-        steps += usize::from(key.is_some());
+        steps += usize::from(line.step.is_some());
         part.lines.push(line);
     }
     parts.push(part);
 
-    for details in absent.chunks(KEYS_WITHOUT_LINE_PER_PART) {
-        // The file's own columns stay empty. The first empty cell here only adds a separator.
-        let line = |detail: &String| text(&[]) + &csv_line(&["", NOT_IN_FILE, detail], separator);
-        let keys_without_line = details.iter().map(line).collect();
-        parts.push(Part { keys_without_line, ..Part::empty(separator) });
+    for lines in keys_without_line.chunks(KEYS_WITHOUT_LINE_PER_PART) {
+        parts.push(Part { keys_without_line: lines.to_vec(), ..Part::empty(separator) });
     }
     parts
-}
-
-fn describe_keys_without_line(plan: &Plan) -> Vec<String> {
-    let indexes = plan.keys_without_line();
-    let mut details = Vec::new();
-    for index in indexes.iter().take(KEYS_WITHOUT_LINE_MAX) {
-        let key = &plan.keys[*index];
-        details.push(format!(
-            "{} is stuck. Client: {}. Rule: {}. Requested at {}.",
-            key.order(plan.choices.by),
-            key.client(),
-            key.rule(),
-            to_the_second(key.record.created_at)
-        ));
-    }
-    if indexes.len() > details.len() {
-        let more = count(indexes.len() - details.len());
-        details.push(format!("{more} more keys are stuck. The preview's table has all."));
-    }
-    details
 }
 
 impl Part {

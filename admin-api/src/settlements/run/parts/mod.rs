@@ -20,7 +20,7 @@ use crate::secrets::cipher::Cipher;
 
 mod lines;
 
-pub(crate) use lines::{NOT_IN_FILE, PART_BYTES, Part, SavedLine, Step, split};
+pub(crate) use lines::{PART_BYTES, Part, SavedLine, Step, split};
 
 /// A part as the store has it. `is_open` is not encrypted, so a server needs no secret for it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,7 +10,6 @@ use std::io::Read as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use latchkey_admin_api::{encode_file, restore_columns};
 use latchkey_api::Open;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
@@ -18,6 +17,7 @@ use latchkey_api::settlements::{
     ALL_LINES, FILE_BYTES_MAX, LineSelection, MatchBy, PreviewSettlement, RowAction, SettleChoices,
     Settlement, SettlementList, SettlementPreview, SettlementState, StartSettlement,
 };
+use latchkey_settlements::{encode_file, restore_columns};
 
 use super::shared::failure::{EXIT_UNREACHABLE, Failure};
 use super::shared::http::Client;
@@ -50,7 +50,7 @@ pub(crate) fn run(arguments: &SettleArguments) -> Result<(), Failure> {
     if let Some(path) = &arguments.file {
         let file = read(path)?;
         return match start(&client, arguments, path, file.clone())? {
-            Some(started) => finish(&client, arguments, started, file),
+            Some(started) => finish(&client, arguments, started, &file),
             None => Ok(()),
         };
     }
@@ -59,7 +59,7 @@ pub(crate) fn run(arguments: &SettleArguments) -> Result<(), Failure> {
         return Ok(());
     }
     if let Some(id) = &arguments.resume {
-        return finish(&client, arguments, post_action(id, "continue")?, String::new());
+        return finish(&client, arguments, post_action(id, "continue")?, "");
     }
 
     client.show("/settlements", &(), list)
@@ -263,7 +263,7 @@ fn finish(
     client: &Client,
     arguments: &SettleArguments,
     started: Settlement,
-    sent_file: String,
+    sent_file: &str,
 ) -> Result<(), Failure> {
     let settlement = wait_for_end(client, started)?;
     report(&settlement, arguments);
