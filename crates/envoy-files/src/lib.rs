@@ -13,9 +13,9 @@
 //! | `edit`, `read`, `rules` | Change a text and keep its layout, understand Envoy's configuration, and check or edit the filter's rules. |
 //! | `source`, `execution`, `network` | The files of one Envoy, the route settings that a call by the filter would lose, and slow links. |
 //! | `checks` | What `latchkey check` finds around each filter. |
-//! | `change`, `removal` | Compare two configurations, and take Latchkey out of one. |
+//! | `change`, `planner`, `removal` | Compare two configurations, decide how each rule calls the upstream, and take Latchkey out of a configuration. |
 //! | `coverage`, `write` | List the guarded routes and how Latchkey changes their behaviour, hand the rules to other commands, and print our files from templates. |
-//! | `into` | Plans `--into`, `--remove` and `latchkey apply`. |
+//! | `into` | Edits the user's files for `--into`, `--remove` and `latchkey apply`. |
 //! | `check_files` | Runs all checks on a user's files. |
 
 #![forbid(unsafe_code)]
@@ -36,6 +36,7 @@ mod into;
 mod network;
 mod node;
 mod output;
+mod planner;
 mod read;
 mod removal;
 mod rules;

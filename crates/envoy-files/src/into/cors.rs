@@ -4,14 +4,15 @@
 use latchkey_core::config::Rule;
 use latchkey_core::request::headers::EXPOSE;
 
-use super::plan::{Plan, Target};
-use super::reach::Reach;
+use super::edits::Edits;
+use super::target::Target;
 use crate::edit::Change;
 use crate::node::Node;
+use crate::planner::Reach;
 
 /// Adds the rule's key headers to `allow_headers`, and Latchkey's response headers to
 /// `expose_headers`, in the policies of the routes that the rule's requests take (`reach`).
-pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &mut Plan) {
+pub(super) fn edit(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, edits: &mut Edits) {
     let Some(filter) = target.manager.filters.iter().find(|filter| filter.kind == "Cors") else {
         return;
     };
@@ -38,21 +39,21 @@ pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &m
         };
 
         if let Some(policy) = policy_with("allow_headers").or(policies.first()) {
-            extend(policy, "allow_headers", &keys, plan);
+            extend(policy, "allow_headers", &keys, edits);
         }
         // Latchkey sets its own list on its responses. Only a list in the policy would replace
         // that.
         if let Some(policy) = policy_with("expose_headers") {
-            extend(policy, "expose_headers", &exposed, plan);
+            extend(policy, "expose_headers", &exposed, edits);
         }
     }
 }
 
 /// Adds the missing `headers` to the comma-separated list in the policy's `field`.
-fn extend(policy: &Node<'_>, field: &'static str, headers: &[&str], plan: &mut Plan) {
+fn extend(policy: &Node<'_>, field: &'static str, headers: &[&str], edits: &mut Edits) {
     let path = policy.path_of(field);
     // Another rule or route may already have extended this list.
-    let planned = plan.take(&path).and_then(|value| value.as_str().map(str::to_owned));
+    let planned = edits.take(&path).and_then(|value| value.as_str().map(str::to_owned));
     let old = policy.text(field).unwrap_or_default();
     let mut list = planned.unwrap_or_else(|| old.to_owned());
     let separator = if list.contains(", ") { ", " } else { "," };
@@ -71,7 +72,7 @@ fn extend(policy: &Node<'_>, field: &'static str, headers: &[&str], plan: &mut P
     }
 
     if list != old {
-        plan.change(Change::set(path, list));
-        plan.adjusted.insert(field);
+        edits.change(Change::set(path, list));
+        edits.adjusted.insert(field);
     }
 }

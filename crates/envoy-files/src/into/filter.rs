@@ -4,16 +4,17 @@
 //! requests on to the later filters, and does not send them upstream itself.
 //!
 //! Each index refers to the list in the user's file. Filters that are inserted before the same
-//! index keep the order in which they were planned.
+//! index keep the order in which they were added.
 
 use std::collections::BTreeSet;
 
 use latchkey_core::config::Config;
 use serde_json::{Value, json};
 
+use super::edits::Edits;
 use super::filters;
-use super::plan::{Plan, Target};
 use super::request::IntoRequest;
+use super::target::Target;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
 use crate::read::{Filter, Guard, Manager, ROUTE_REFRESHER};
@@ -29,17 +30,17 @@ const COMMENT: &str = "Latchkey guards the requests that match its rules.";
 /// Ends the comment above the first of our filters.
 const NEW_FILTERS: &str = "Add your own filters above this line.";
 
-/// Plans to put the filter with these `rules` before the router. An existing
-/// filter is updated, and moved if necessary.
+/// Puts the filter with these `rules` before the router. An existing filter is updated, and moved if
+/// necessary. Returns the path of its WebAssembly file, or `None` if the manager has no filters.
 pub(super) fn place(
     target: &Target<'_>,
     rules: &Document,
     request: &IntoRequest,
     is_attached: bool,
-    plan: &mut Plan,
-) -> Result<(), InputError> {
+    edits: &mut Edits,
+) -> Result<Option<String>, InputError> {
     let all = &target.manager.filters;
-    let Some(list) = target.manager.node.get("http_filters") else { return Ok(()) };
+    let Some(list) = target.manager.node.get("http_filters") else { return Ok(None) };
     let router = all.len().saturating_sub(1);
     // `end` is the index before which a new or moved Latchkey filter goes. An attached filter goes
     // before those that translate or sign requests, so that it sees what the client has sent.
@@ -49,39 +50,36 @@ pub(super) fn place(
     };
     let kept_at = kept_index(all, is_attached);
     if kept_at.is_none() {
-        move_cors_before(list.path(), all, end, plan);
+        move_cors_before(list.path(), all, end, edits);
     }
 
     let refresher = route_refresher(target.manager);
     let comment =
         if refresher.is_none() { format!("{COMMENT} {NEW_FILTERS}") } else { COMMENT.to_owned() };
-    put_refresher(list.path(), all, refresher, kept_at, end, plan);
-    let insert = |filter, plan: &mut Plan| {
-        let filter = with_rules(filter, rules, request, plan)?;
-        plan.change(Change::insert(list.path(), end, filter).with_comment(&comment));
-        Ok::<_, InputError>(())
-    };
+    put_refresher(list.path(), all, refresher, kept_at, end, edits);
 
-    match (target.guard, kept_at) {
-        (Some(guard), Some(_)) => update(guard, rules, request, plan)?,
+    let filter = match (target.guard, kept_at) {
+        (Some(guard), Some(_)) => return update(guard, rules, request, edits).map(Some),
         (Some(guard), None) => {
-            let moved = guard.filter().node.clone();
-            plan.change(Change::remove(moved.path()));
-            plan.explain("Latchkey now comes after all your filters.".to_owned());
-            insert(moved.value().clone(), plan)?;
+            let moved = &guard.filter().node;
+            edits.change(Change::remove(moved.path()));
+            edits.explain("Latchkey now comes after all your filters.".to_owned());
+            moved.value().clone()
         }
-        (None, _) => insert(new_filter(target), plan)?,
-    }
-    Ok(())
+        (None, _) => new_filter(target),
+    };
+    let (filter, file) = with_rules(filter, rules, request)?;
+    edits.change(Change::insert(list.path(), end, filter).with_comment(comment));
+    Ok(Some(file))
 }
 
 /// Moves the CORS filters that come after the index `end` before it. Otherwise browsers could not
 /// read Latchkey's replays.
-fn move_cors_before(list: &str, all: &[Filter<'_>], end: usize, plan: &mut Plan) {
+fn move_cors_before(list: &str, all: &[Filter<'_>], end: usize, edits: &mut Edits) {
     for cors in all[end..].iter().filter(|filter| filter.kind == "Cors") {
-        plan.change(Change::remove(cors.node.path()));
-        plan.change(Change::insert(list, end, cors.node.value().clone()));
-        plan.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
+        edits.change(Change::remove(cors.node.path()));
+        edits.change(Change::insert(list, end, cors.node.value().clone()));
+        edits.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
     }
 }
 
@@ -121,12 +119,12 @@ fn put_refresher(
     refresher: Option<Value>,
     kept_at: Option<usize>,
     end: usize,
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) {
     let mut missing = refresher;
     for (index, old) in all.iter().enumerate().filter(|(_, filter)| filter.is_carrier()) {
         let is_in_place = old.name() == ROUTE_REFRESHER && kept_at == Some(index + 1);
-        plan.change(match missing.take_if(|_| is_in_place) {
+        edits.change(match missing.take_if(|_| is_in_place) {
             Some(refresher) => Change::set(old.node.path(), refresher),
             None => Change::remove(old.node.path()),
         });
@@ -134,28 +132,28 @@ fn put_refresher(
 
     if let Some(refresher) = missing {
         let comment = format!("Latchkey makes Envoy choose the route again. {NEW_FILTERS}");
-        plan.change(Change::insert(list, kept_at.unwrap_or(end), refresher).with_comment(comment));
+        edits.change(Change::insert(list, kept_at.unwrap_or(end), refresher).with_comment(comment));
     }
 }
 
-/// Gives a filter that stays in its place the new rules.
+/// Gives a filter that stays in its place the new rules. Returns the path of its WebAssembly file.
 pub(super) fn update(
     guard: &Guard<'_>,
     rules: &Document,
     request: &IntoRequest,
-    plan: &mut Plan,
-) -> Result<(), InputError> {
+    edits: &mut Edits,
+) -> Result<String, InputError> {
     let plugin = &guard.plugin;
     let config = rules.config()?;
     if guard.filter().our_rules() != Some(rules.json()) {
-        plan.change(Change::set(plugin.path_of("configuration"), configuration(rules)));
+        edits.change(Change::set(plugin.path_of("configuration"), configuration(rules)));
     }
 
     let passed = plugin.texts(VARIABLES_FIELD);
     let set = plugin.entries("vm_config.environment_variables.key_values");
     for name in variables(&config) {
         if !passed.contains(&name) && set.iter().all(|(other, _)| *other != name) {
-            plan.change(Change::append(plugin.path_of(VARIABLES_FIELD), name.into()));
+            edits.change(Change::append(plugin.path_of(VARIABLES_FIELD), name.into()));
         }
     }
 
@@ -163,19 +161,18 @@ pub(super) fn update(
     if let Some(file) = &request.filter
         && old_file.is_some()
     {
-        plan.change(Change::set(plugin.path_of(FILE_FIELD), file.as_str()));
+        edits.change(Change::set(plugin.path_of(FILE_FIELD), file.as_str()));
     }
-    record_filter(&config, rules, request.filter.as_deref().or(old_file), plan);
-    Ok(())
+    Ok(request.filter.as_deref().or(old_file).unwrap_or(FILE).to_owned())
 }
 
-/// Gives `filter` the `rules`, their variables, and the requested WebAssembly file.
+/// Gives `filter` the `rules`, their variables, and the requested WebAssembly file. Also returns that
+/// file's path.
 fn with_rules(
     mut filter: Value,
     rules: &Document,
     request: &IntoRequest,
-    plan: &mut Plan,
-) -> Result<Value, InputError> {
+) -> Result<(Value, String), InputError> {
     let config = rules.config()?;
     let mut file = None;
     if let Some(plugin) = filter.pointer_mut(PLUGIN).filter(|plugin| plugin.is_object()) {
@@ -191,16 +188,7 @@ fn with_rules(
         }
     }
 
-    record_filter(&config, rules, file.as_deref(), plan);
-    Ok(filter)
-}
-
-/// Records what the rest of the plan and the command need to know about a filter.
-fn record_filter(config: &Config, rules: &Document, file: Option<&str>, plan: &mut Plan) {
-    plan.first_filter.get_or_insert_with(|| (rules.clone(), file.unwrap_or(FILE).to_owned()));
-    if !plan.state_clusters.contains(&config.state.cluster) {
-        plan.state_clusters.push(config.state.cluster.clone());
-    }
+    Ok((filter, file.unwrap_or_else(|| FILE.to_owned())))
 }
 
 /// A filter without its rules. It has the same VM as the file's other Latchkey filters.

@@ -1,36 +1,42 @@
 //! `envoy-config --into`: prevents spoofing of the header that identifies clients. Envoy removes
 //! the incoming header, or the file declares a proxy that overwrites it.
 
-use std::collections::BTreeSet;
-
 use serde_json::Map;
 
-use super::plan::{Plan, Target};
+use super::edits::Edits;
 use super::request::IntoRequest;
-use crate::checks::{
-    EARLY, SET_BY, declared_proxy, headers_to_remove, is_always_removed, is_written_by_filter,
-    removal_of, removed_by_us,
-};
+use super::target::Target;
+use crate::checks::{EARLY, SET_BY, declared_proxy, is_always_removed, removal_of, removed_by_us};
 use crate::edit::Change;
 use crate::lint::Lint;
+use crate::planner::{forgeable_headers, may_come_from_proxy};
 use crate::rules::client_headers;
 
-pub(super) fn plan(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
+pub(super) fn edit(
+    target: &Target<'_>,
+    request: &IntoRequest,
+    has_several_chains: bool,
+    edits: &mut Edits,
+) {
     let proxy = request.client_header_set_by.as_deref();
-    remove_early(target, proxy, plan);
-    declare_proxy(target, proxy, plan);
+    remove_early(target, proxy, edits);
+    declare_proxy(target, proxy, has_several_chains, edits);
 }
 
-/// The headers that name clients, and that a proxy may set. If a filter writes a header, a caller
-/// whom that filter skips could otherwise send it.
+/// The headers that name clients, and that a proxy may set.
 fn headers_for_proxy<'t>(target: &'t Target<'_>) -> Vec<&'t str> {
     let headers = target.config.rules.iter().flat_map(client_headers);
-    headers.filter(|header| !is_written_by_filter(&target.manager.filters, header)).collect()
+    headers.filter(|header| may_come_from_proxy(&target.scope(), header)).collect()
 }
 
 /// Notes in the file which headers a `proxy` overwrites, so that `check` and later runs know it
 /// too. The trust in a header ends with the last rule that reads it.
-fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
+fn declare_proxy(
+    target: &Target<'_>,
+    proxy: Option<&str>,
+    has_several_chains: bool,
+    edits: &mut Edits,
+) {
     let chain = &target.manager.chain;
     let headers = headers_for_proxy(target);
 
@@ -43,7 +49,7 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     if let Some(proxy) = proxy {
         let all = target.config.rules.iter().flat_map(client_headers);
         for header in all.filter(|header| !headers.contains(header)) {
-            plan.explain(format!(
+            edits.explain(format!(
                 "`--client-header-set-by` does not apply to `{header}`, because a filter writes \
                  it. A caller whom that filter skips could otherwise send it."
             ));
@@ -52,9 +58,9 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
         let new =
             headers.iter().find(|header| declared.get(**header).is_none_or(|old| old != proxy));
         if let Some(header) = new
-            && plan.has_several_chains
+            && has_several_chains
         {
-            return refuse_several_chains(target, header, plan);
+            return refuse_several_chains(target, header, edits);
         }
         declared.extend(headers.iter().map(|&header| (header.to_owned(), proxy.into())));
     }
@@ -66,27 +72,27 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let comment = "Latchkey added this. Only that proxy may connect to this listener.";
     let path = chain.path_of(SET_BY);
     if declared.is_empty() {
-        plan.change(Change::remove(path));
+        edits.change(Change::remove(path));
     } else {
-        plan.change(Change::set(path, declared).with_comment(comment));
+        edits.change(Change::set(path, declared).with_comment(comment));
     }
 }
 
 /// Refuses to trust the proxy for several filter chains at once, because clients may reach one of
 /// them without the proxy.
-fn refuse_several_chains(target: &Target<'_>, header: &str, plan: &mut Plan) {
+fn refuse_several_chains(target: &Target<'_>, header: &str, edits: &mut Edits) {
     let what = "it is unknown whether all clients of this filter chain pass the proxy";
     let instead = format!(
         "`--listener NAME`, for one listener at a time. If it has several chains, write \
          `{SET_BY}: {{ {header}: NAME }}` into those behind the proxy"
     );
     let place = target.place(target.manager.chain.path());
-    plan.refusals.add(Lint::ClientForgeable, place, what, instead);
+    edits.refusals.add(Lint::ClientForgeable, place, what, instead);
 }
 
 /// Makes Envoy remove each header that names clients, and lets those in for which a proxy is named:
 /// in the file, or as the new `proxy`.
-fn remove_early(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
+fn remove_early(target: &Target<'_>, proxy: Option<&str>, edits: &mut Edits) {
     let manager = target.manager;
     let rules = &target.config.rules;
     let has_proxy = |header: &str| {
@@ -96,9 +102,8 @@ fn remove_early(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let list = manager.node.path_of(EARLY);
     let extensions = manager.node.items(EARLY);
 
-    let mut missing: BTreeSet<&str> =
-        rules.iter().flat_map(|rule| headers_to_remove(&manager.filters, rule)).collect();
-    missing.retain(|header| !has_proxy(header) && !is_always_removed(manager, header));
+    let mut missing = forgeable_headers(&target.scope(), rules, has_proxy);
+    missing.retain(|header| !is_always_removed(manager, header));
     for header in &missing {
         // The removal comes first, because an extension of the user may set the header.
         let change = if extensions.is_empty() {
@@ -107,15 +112,15 @@ fn remove_early(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
             Change::insert(&list, 0, removal_of(header))
         };
         let comment = "Latchkey added this. Only your authentication may set the client's name.";
-        plan.change(change.with_comment(comment));
-        plan.explain(format!("Envoy now removes any `{header}` that callers send."));
+        edits.change(change.with_comment(comment));
+        edits.explain(format!("Envoy now removes any `{header}` that callers send."));
     }
 
     let mut obsolete = Vec::new();
     for extension in &extensions {
         if let Some(header) = removed_by_us(extension).filter(|header| has_proxy(header)) {
             obsolete.push(extension.path());
-            plan.explain(format!(
+            edits.explain(format!(
                 "Envoy no longer removes `{header}`, because your proxy sets it."
             ));
         }
@@ -124,6 +129,6 @@ fn remove_early(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
         obsolete = vec![&list];
     }
     for path in obsolete {
-        plan.change(Change::remove(path));
+        edits.change(Change::remove(path));
     }
 }

@@ -4,35 +4,33 @@
 //! Envoy stores a verified token's payload under that name, and the rule reads it by the name in
 //! `client.jwt_payload`, so the two must agree. A *provider* is one issuer's entry in `jwt_authn`.
 
-use latchkey_core::config::{ClientName, Rule};
+use latchkey_core::config::ClientName;
 use serde_json::Value;
 
-use super::plan::{Plan, Target};
-use super::reach::Reach;
+use super::edits::Edits;
+use super::target::Target;
 use crate::checks::{DECLARE, SAME_CLIENTS};
 use crate::edit::Change;
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::jwt::{self, issuer};
+use crate::planner::RulePlan;
+use crate::read::jwt::issuer;
 
 const FIELD: &str = "payload_in_metadata";
 
-/// Plans to set the payload's name in the providers of the rule's routes (`reach`), or refuses if
-/// clients of two issuers could be confused. `written` is the rule as the user wrote it.
+/// Sets the payload's name in the providers of the rule's routes, or refuses if clients of two
+/// issuers could be confused. `written` is the rule as the user wrote it.
 ///
 /// Returns a new `client.jwt_payload` for the rule, if the providers already use another name.
-pub(super) fn plan(
+pub(super) fn edit(
     target: &Target<'_>,
-    rule: &Rule,
-    reach: &Reach<'_>,
+    plan: &RulePlan<'_>,
     written: &Value,
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) -> Option<String> {
-    let filters = target.manager.filters.iter();
-    let providers: Vec<(&str, Node<'_>)> =
-        filters.flat_map(|filter| jwt::providers(filter, rule, &reach.routes)).collect();
+    let RulePlan { rule, jwt_providers: providers, .. } = plan;
     if let ClientName::Header(header) = &rule.client.name {
-        refuse_shared_header(target, header, &providers, plan);
+        refuse_shared_header(target, header, providers, edits);
     }
 
     let ClientName::JwtClaim { payload, claim } = &rule.client.name else { return None };
@@ -49,7 +47,7 @@ pub(super) fn plan(
         return None;
     }
 
-    name_payloads(target, &providers, name, claim, plan);
+    name_payloads(target, providers, name, claim, edits);
     (name != payload).then(|| name.to_owned())
 }
 
@@ -60,7 +58,7 @@ fn name_payloads(
     providers: &[(&str, Node<'_>)],
     name: &str,
     claim: &str,
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) {
     for (provider, node) in providers.iter().filter(|(_, node)| node.text(FIELD) != Some(name)) {
         if let Some(other) = node.text(FIELD) {
@@ -70,7 +68,7 @@ fn name_payloads(
             let instead = format!(
                 "{FIELD}: {name}, or a rule with its own `client.jwt_payload` for each provider"
             );
-            plan.refuse(Lint::CannotBeAdded, target.place(node.path()), &what, &instead);
+            edits.refusals.add(Lint::CannotBeAdded, target.place(node.path()), &what, &instead);
             continue;
         }
 
@@ -84,13 +82,13 @@ fn name_payloads(
                 "a rule with its own paths and `client.realm` for each issuer. If no two \
                  clients share a `{claim}`, write `{FIELD}: {name}` into each provider"
             );
-            plan.refuse(Lint::CannotBeAdded, target.place(node.path()), &what, &instead);
+            edits.refusals.add(Lint::CannotBeAdded, target.place(node.path()), &what, &instead);
             // The other provider would only give the same error again.
             break;
         }
 
-        plan.change(Change::set(node.path_of(FIELD), name));
-        plan.adjusted.insert(FIELD);
+        edits.change(Change::set(node.path_of(FIELD), name));
+        edits.adjusted.insert(FIELD);
     }
 }
 
@@ -100,7 +98,7 @@ fn refuse_shared_header(
     target: &Target<'_>,
     header: &str,
     providers: &[(&str, Node<'_>)],
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) {
     if target.guard.is_some() || target.manager.chain.text(SAME_CLIENTS).is_some() {
         return;
@@ -123,5 +121,5 @@ fn refuse_shared_header(
     );
     let instead =
         format!("a rule with its own paths and `client.realm` for each issuer. {DECLARE}");
-    plan.refuse(Lint::ClientsCollide, target.place(node.path()), &what, &instead);
+    edits.refusals.add(Lint::ClientsCollide, target.place(node.path()), &what, &instead);
 }

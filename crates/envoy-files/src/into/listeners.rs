@@ -1,91 +1,107 @@
-//! `envoy-config --into`: chooses the listeners that get the Latchkey filter, and plans the edits
-//! for the whole file.
+//! `envoy-config --into`: chooses the listeners that get the Latchkey filter.
 //!
 //! A `Target` is an HTTP connection manager that gets the filter, and a `Guard` is a Latchkey
 //! filter that the file already has.
 
 use std::collections::BTreeSet;
 
-use super::plan::{Plan, Target};
-use super::reach::Reach;
-use super::request::IntoRequest;
-use super::{clusters, filters, limits, manager, obstacles, resources, rules};
+use super::request::{IntoError, IntoRequest};
+use super::target::Target;
+use super::{filters, obstacles, rules};
 use crate::edit::Change;
-use crate::finding::Place;
+use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
-use crate::read::{Gateway, Guard, Manager, is_generated};
+use crate::read::{Gateway, Guard, Manager, Route, is_generated};
 use crate::source::{Kind, Source};
 
 /// Where a guarded filter chain lists the listeners that stay without Latchkey.
 const LEFT_OUT: &str = "metadata.filter_metadata.latchkey.left_out";
 
-/// Returns all edits for the request, or the reasons to refuse it.
-///
-/// `listening_max` limits the calls that wait for a late response, in the filters whose
-/// configuration does not set this limit.
-pub(super) fn plan<'a>(
-    gateway: &'a Gateway<'a>,
-    source: &Source,
-    request: &IntoRequest,
-    listening_max: Option<u64>,
-) -> Result<Plan, InputError> {
-    let mut plan = Plan::default();
-    let guards = gateway.guards();
-    if !is_editable(gateway, source, &mut plan)? {
-        return Ok(plan);
-    }
-
-    let mut targets = targets(gateway, &guards, source.file(), request, &mut plan)?;
-    if let Some(listening_max) = listening_max {
-        for target in &mut targets {
-            limits::lower_listening(target, listening_max, &mut plan)?;
-        }
-    }
-
-    let others = unguarded_listeners(&targets, &guards);
-    if request.listener.is_none() {
-        warn_of(&others, &mut plan);
-    }
-    note_left_out(&targets, &guards, &others, &mut plan);
-    plan.unguarded_listeners = others.iter().map(Target::listener).collect();
-    plan.unguarded_listeners.dedup();
-    for added in targets.iter().filter(|target| target.guard.is_none() && !guards.is_empty()) {
-        plan.explain(format!("Latchkey now guards {} too.", added.listener()));
-    }
-
-    plan.has_several_chains = targets.len() > 1;
-    let listener = |target: &Target<'_>| target.manager.listener.path().to_owned();
-    if targets.iter().any(|target| listener(target) != listener(&targets[0])) {
-        plan.other_way_out = ". If this listener needs no guard, name another with `--listener`";
-    }
-
-    // These filters stay as they are, and keep the internal listeners that they call.
-    let is_target = |guard: &Guard<'_>| {
-        targets.iter().any(|target| std::ptr::eq(target.manager, guard.manager))
-    };
-    let others = guards.iter().filter(|guard| !is_target(guard));
-    plan.has_other_filters = others.clone().next().is_some();
-    let kept: Vec<String> = others.flat_map(rules::execute_clusters).collect();
-
-    for target in &targets {
-        manager::plan(target, request, &kept, &mut plan)?;
-    }
-
-    clusters::plan_marks(gateway, &mut plan);
-    clusters::delay_health_checks(gateway, &mut plan);
-    resources::plan(gateway, request, &kept, &mut plan)?;
-    Ok(plan)
+/// What happens to each connection manager of the file.
+pub(super) struct Selection<'a> {
+    pub(super) targets: Vec<Target<'a>>,
+    /// The managers that route a rule's requests, but get no filter.
+    pub(super) unguarded: Vec<Target<'a>>,
+    /// The Latchkey filters that stay as they are, because their managers are no targets.
+    pub(super) untouched: Vec<&'a Guard<'a>>,
 }
 
-/// The managers that route a rule's requests, but get no filter.
-fn unguarded_listeners<'a>(targets: &[Target<'a>], guards: &[Guard<'a>]) -> Vec<Target<'a>> {
+/// Chooses among the managers of `gateway`, which has these `guards`.
+///
+/// # Errors
+/// If the input is invalid, or no manager can get the filter.
+pub(super) fn select<'a>(
+    gateway: &'a Gateway<'a>,
+    guards: &'a [Guard<'a>],
+    source: &Source,
+    request: &IntoRequest,
+) -> Result<Selection<'a>, IntoError> {
+    ensure_bootstrap(source)?;
+    ensure_http_listener(gateway, source)?;
+
+    let targets = targets(gateway, guards, source.file(), request)?;
+    let unguarded = unguarded(&targets, guards);
+    let is_target =
+        |guard: &Guard<'_>| targets.iter().any(|target| is_same(target.manager, guard.manager));
+    let untouched = guards.iter().filter(|guard| !is_target(guard)).collect();
+    Ok(Selection { targets, unguarded, untouched })
+}
+
+impl Selection<'_> {
+    pub(super) fn has_several_listeners(&self) -> bool {
+        let listeners = self.targets.iter().map(|target| target.manager.listener.path());
+        listeners.collect::<BTreeSet<_>>().len() > 1
+    }
+
+    /// A warning for each listener that stays unguarded.
+    pub(super) fn warnings(&self) -> BTreeSet<String> {
+        let mut warnings = BTreeSet::new();
+        for other in &self.unguarded {
+            let remedy = match other.manager.listener_name() {
+                "" => "give it a `name`, and run this again".to_owned(),
+                name => format!("run this once with `--listener {name}`"),
+            };
+            warnings.insert(format!(
+                "warning: {} has no Latchkey, so retries through it run again. To guard it, {remedy}.",
+                other.listener()
+            ));
+        }
+        warnings
+    }
+
+    /// The changes that note in the file which listeners the user has left out, so that a later run
+    /// can tell them from new ones.
+    pub(super) fn left_out_changes(&self) -> Vec<Change> {
+        let names: BTreeSet<String> =
+            self.unguarded.iter().map(|other| label(other.manager)).collect();
+        let of_targets = self.targets.iter().map(|target| &target.manager.chain);
+        let of_untouched = self.untouched.iter().map(|guard| &guard.manager.chain);
+
+        let mut changes = Vec::new();
+        for chain in of_targets.chain(of_untouched) {
+            if names.is_empty() {
+                changes.extend(chain.at(LEFT_OUT).map(|list| Change::remove(list.path())));
+            } else {
+                changes.push(Change::set(chain.path_of(LEFT_OUT), Vec::from_iter(names.clone())));
+            }
+        }
+        changes
+    }
+}
+
+/// A manager's path in the files identifies it.
+fn is_same(one: &Manager<'_>, other: &Manager<'_>) -> bool {
+    one.node.path() == other.node.path()
+}
+
+fn unguarded<'a>(targets: &[Target<'a>], guards: &[Guard<'a>]) -> Vec<Target<'a>> {
     let Some(first) = targets.first() else { return Vec::new() };
     let guarded = targets.iter().map(|it| it.manager).chain(guards.iter().map(|it| it.manager));
 
     let mut unguarded = Vec::new();
     for manager in &first.gateway.managers {
-        let is_guarded = guarded.clone().any(|other| std::ptr::eq(other, manager));
+        let is_guarded = guarded.clone().any(|other| is_same(other, manager));
         if is_guarded || manager.listener.get("internal_listener").is_some() {
             continue;
         }
@@ -97,38 +113,6 @@ fn unguarded_listeners<'a>(targets: &[Target<'a>], guards: &[Guard<'a>]) -> Vec<
         }
     }
     unguarded
-}
-
-fn warn_of(unguarded: &[Target<'_>], plan: &mut Plan) {
-    for other in unguarded {
-        let remedy = match other.manager.listener_name() {
-            "" => "give it a `name`, and run this again".to_owned(),
-            name => format!("run this once with `--listener {name}`"),
-        };
-        plan.warnings.insert(format!(
-            "warning: {} has no Latchkey, so retries through it run again. To guard it, {remedy}.",
-            other.listener()
-        ));
-    }
-}
-
-/// Notes in the file which listeners the user has left out, so that a later run can tell them from
-/// new ones.
-fn note_left_out(
-    targets: &[Target<'_>],
-    guards: &[Guard<'_>],
-    unguarded: &[Target<'_>],
-    plan: &mut Plan,
-) {
-    let names: BTreeSet<String> = unguarded.iter().map(|other| label(other.manager)).collect();
-    let of_guards = guards.iter().map(|guard| &guard.manager.chain);
-    for chain in targets.iter().map(|target| &target.manager.chain).chain(of_guards) {
-        if names.is_empty() {
-            plan.changes.extend(chain.at(LEFT_OUT).map(|list| Change::remove(list.path())));
-        } else {
-            plan.change(Change::set(chain.path_of(LEFT_OUT), Vec::from_iter(names.clone())));
-        }
-    }
 }
 
 /// The name of a manager's listener, or else its address.
@@ -158,29 +142,19 @@ pub(super) fn ensure_bootstrap(source: &Source) -> Result<(), InputError> {
     Err(InputError::whole(name, reason))
 }
 
-/// Whether the file has an HTTP listener. If it has none, this adds a refusal to `plan`.
-fn is_editable(
-    gateway: &Gateway<'_>,
-    source: &Source,
-    plan: &mut Plan,
-) -> Result<bool, InputError> {
-    ensure_bootstrap(source)?;
+/// Whether Envoy gets listeners by LDS that are not in the files.
+pub(super) fn lacks_listeners(gateway: &Gateway<'_>, source: &Source) -> bool {
+    let mut bootstrap = gateway.bootstrap.iter();
+    let has_lds = bootstrap.any(|root| root.at("dynamic_resources.lds_config").is_some());
+    has_lds && !source.has_resource("Listener")
+}
 
-    let has_lds = gateway
-        .bootstrap
-        .iter()
-        .any(|bootstrap| bootstrap.at("dynamic_resources.lds_config").is_some());
-    let lacks_listeners = has_lds && !source.has_resource("Listener");
+fn ensure_http_listener(gateway: &Gateway<'_>, source: &Source) -> Result<(), IntoError> {
     if !gateway.managers.is_empty() {
-        if lacks_listeners {
-            let reason = "Listeners that come by LDS do not get Latchkey. If they are in a file, \
-                          name it with `--resources`.";
-            plan.explain(reason.to_owned());
-        }
-        return Ok(true);
+        return Ok(());
     }
 
-    let (path, what, instead) = if lacks_listeners {
+    let (path, what, instead) = if lacks_listeners(gateway, source) {
         let what = "the listeners are not in this file, but come from elsewhere (LDS)";
         ("dynamic_resources", what, obstacles::DYNAMIC)
     } else {
@@ -193,34 +167,32 @@ fn is_editable(
     };
 
     let place = gateway.place(path, None);
-    plan.refuse(
-        Lint::CannotBeAdded,
-        Place { line: place.line.or(Some(1)), ..place },
-        what,
-        instead,
-    );
-    Ok(false)
+    Err(refusal(Place { line: place.line.or(Some(1)), ..place }, what, instead))
+}
+
+fn refusal(place: Place, what: &str, instead: &str) -> IntoError {
+    let mut refusals = Findings::default();
+    refusals.add(Lint::CannotBeAdded, place, what, instead);
+    IntoError::Refused(Box::new(refusals))
 }
 
 /// The managers that get the filter, each with its rules: the candidates that have it already, or
-/// that route a rule's requests. If there are none, this adds a refusal to `plan`.
+/// that route a rule's requests.
 fn targets<'a>(
     gateway: &'a Gateway<'a>,
     guards: &'a [Guard<'a>],
     envoy: &Document,
     request: &IntoRequest,
-    plan: &mut Plan,
-) -> Result<Vec<Target<'a>>, InputError> {
+) -> Result<Vec<Target<'a>>, IntoError> {
     let candidates = candidates(gateway, guards, envoy, request)?;
-    let is_candidate = |guard: &&Guard<'_>| {
-        candidates.iter().any(|candidate| std::ptr::eq(*candidate, guard.manager))
-    };
+    let is_candidate =
+        |guard: &&Guard<'_>| candidates.iter().any(|candidate| is_same(candidate, guard.manager));
     rules::ensure_removable(guards.iter().filter(is_candidate), envoy, request)?;
 
     let mut targets = Vec::new();
     let mut unreached = None;
     for manager in candidates {
-        let guard = guards.iter().find(|guard| std::ptr::eq(guard.manager, manager));
+        let guard = guards.iter().find(|guard| is_same(guard.manager, manager));
         let rules = rules::for_manager(guard, guards, envoy, request)?;
         let target = Target { gateway, manager, guard, config: rules.config()?, rules };
         if guard.is_some() || is_reached(&target) {
@@ -233,17 +205,17 @@ fn targets<'a>(
     if targets.is_empty()
         && let Some(target) = unreached
     {
-        refuse_unreached(&target, plan);
+        return Err(unreached_refusal(&target));
     }
     Ok(targets)
 }
 
-fn refuse_unreached(target: &Target<'_>, plan: &mut Plan) {
+fn unreached_refusal(target: &Target<'_>) -> IntoError {
     let place = target.place(&target.manager.node.path_of("route_config"));
     let paths = target.config.rules.iter().map(rules::paths_of).collect::<Vec<_>>().join(" or ");
     let what = format!("no route in this file sends requests for {paths} to a cluster");
     let instead = "the paths that your clients call, before any rewrite";
-    plan.refuse(Lint::CannotBeAdded, place, &what, instead);
+    refusal(place, &what, instead)
 }
 
 /// The managers that the user may mean.
@@ -290,12 +262,12 @@ fn candidates<'a>(
 /// filter.
 fn is_reached(target: &Target<'_>) -> bool {
     let manager = target.manager;
-    if target.lacks_routes()
+    if target.scope().lacks_routes()
         || filters::unsupported_routes(manager).is_some()
         || filters::changes_paths(manager)
     {
         return true;
     }
-    let mut reaches = target.config.rules.iter().map(|rule| Reach::of(target, rule));
-    reaches.any(|reach| reach.routes.iter().any(|route| route.forwards()))
+    let mut reaches = target.config.rules.iter().map(|rule| target.reach(rule));
+    reaches.any(|reach| reach.routes.iter().any(Route::forwards))
 }

@@ -1,178 +1,208 @@
-//! `envoy-config --into`: plans the edits to one HTTP connection manager (the `Target`). A rule's
-//! requests go upstream on the client's stream (*attached*), or by the filter's own call to the
-//! cluster (*direct*) or an internal listener.
+//! `envoy-config --into`: renders the planner's decisions as edits of one HTTP connection manager
+//! (the `Target`).
 //!
-//! That *internal listener* is generated, and shares the user's routes. A rule's `Reach`
-//! is the routes that its requests can take. `target.guard` is the Latchkey filter that the manager
-//! already has. `plan.gains` lists what the edits improve, for `latchkey check`.
+//! The *internal listener* is generated, and shares the user's routes. `target.guard` is the Latchkey
+//! filter that the manager already has. `edits.gains` lists what the edits improve, for
+//! `latchkey check`.
 
-use latchkey_core::config::{
-    EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, UnkeyedRetries, UpstreamKey,
-};
+use latchkey_core::config::{Rule, UnkeyedRetries, UpstreamKey};
 use serde_json::{Value, json};
 
-use super::inner::{self, Listener};
-use super::plan::{InternalListener, Plan, Target};
-use super::reach::Reach;
+use super::clusters::Call;
+use super::edits::Edits;
+use super::inner::{self, InternalListener};
 use super::request::IntoRequest;
-use super::{
-    clusters, cors, direct, filter, filters, header, jwt, limits, obstacles, replies, rules,
-};
+use super::target::Target;
+use super::{clusters, cors, filter, filters, header, jwt, limits, obstacles, replies, rules};
 use crate::checks::Retries;
 use crate::edit::Change;
-use crate::execution::{Side, change_by_connection, condition_on_connection};
+use crate::finding::Findings;
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
-use crate::node::Node;
-use crate::read::{Guard, Route, has_tls};
+use crate::planner::{AttachReason, Mode, Reach, RulePlan, Timeout};
+use crate::read::{Guard, has_tls};
 use crate::rules::{execute_cluster, fit_waits_to_timeouts};
 
-/// The value of a route's `timeout` that turns it off.
-const NO_TIMEOUT_MS: u64 = 0;
-
-/// How a rule executes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Mode {
-    Attached,
-    Direct,
-    /// Through the generated listener.
-    Inner,
+/// What a manager has to know about the file's other managers.
+pub(super) struct Neighbours<'a> {
+    /// The names of the internal listeners that unchanged Latchkey filters call.
+    pub(super) kept: &'a [String],
+    /// The internal listeners of the earlier targets.
+    pub(super) listeners: &'a [InternalListener],
+    /// Whether Latchkey goes into several filter chains.
+    pub(super) has_several_chains: bool,
 }
 
-/// Chooses each rule's mode, and adds the edits or refusals for this manager to `plan`.
-///
-/// `kept` names the internal listeners that other, unchanged Latchkey filters call.
-pub(super) fn plan(
+/// A manager's Latchkey filter after the edits, and what it needs elsewhere in the file.
+pub(super) struct Placed {
+    pub(super) rules: Document,
+    /// The path of its WebAssembly file.
+    pub(super) wasm_file: String,
+    /// Its internal listener, unless it shares that of an earlier target.
+    pub(super) new_listener: Option<InternalListener>,
+    pub(super) calls: Vec<Call>,
+    /// Whether the user has set the filter up. Its `calls` are then unknown.
+    pub(super) is_hand_written: bool,
+    /// Whether it was planned without some routes, because they come by RDS.
+    pub(super) lacks_routes: bool,
+}
+
+/// Adds the changes or refusals for this manager to `edits`. Returns `None` if the manager cannot
+/// get the filter at all.
+pub(super) fn edit(
     target: &Target<'_>,
     request: &IntoRequest,
-    kept: &[String],
-    plan: &mut Plan,
-) -> Result<(), InputError> {
+    neighbours: &Neighbours<'_>,
+    edits: &mut Edits,
+) -> Result<Option<Placed>, InputError> {
     let written = target.rules.json();
     let mut changes = request.mode().map(|mode| rules::in_mode(&written, mode)).unwrap_or_default();
     if request.is_from_flags && (request.rules.is_some() || !request.order.once_per.is_empty()) {
         for reason in rules::shared_orders(&target.config) {
-            plan.explain(reason);
+            edits.explain(reason);
         }
     }
-    obstacles::report_widenings(target, request, plan);
+    obstacles::report_widenings(target, request, edits);
 
     if !request.attached && is_hand_written(target) {
-        return plan_rules_only(target, changes, request, plan);
+        return edit_rules_only(target, changes, request, neighbours, edits);
     }
-    if !obstacles::require_known_requests(target, plan) {
-        return Ok(());
+    if !obstacles::require_known_requests(target, &mut edits.refusals) {
+        return Ok(None);
     }
 
-    plan.lacks_routes |= target.lacks_routes();
+    let plans = target.plan(request);
+    for plan in plans.iter().filter(|plan| plan.is_direct_call_unsafe()) {
+        edits.explain(plan.unsafe_direct_call_note());
+    }
 
-    let all = &target.config.rules;
-    let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
-    let modes = choose_all(target, &reaches, request, plan);
+    let through_listener = plans.iter().filter(|plan| plan.mode == Mode::InternalListener);
+    let listener_reaches: Vec<&Reach<'_>> = through_listener.map(|plan| &plan.reach).collect();
     // A running Envoy keeps its internal listener, also if no rule calls it any more.
-    let listener = if modes.contains(&Mode::Inner) || (request.is_live && inner::exists_for(target))
+    let listener = if !listener_reaches.is_empty() || (request.is_live && inner::exists_for(target))
     {
-        Some(listener(target, &modes, &reaches, kept, plan)?)
+        Some(listener(target, &listener_reaches, neighbours)?)
     } else {
         None
     };
     // Without a listener, no rule has the mode that needs its name.
-    let listener_name = listener.as_ref().map(|listener| listener.name.clone()).unwrap_or_default();
+    let listener_name = listener.as_ref().map_or("", |listener| &listener.name);
 
-    for (index, rule) in all.iter().enumerate() {
-        let mode = &modes[index];
-        let reach = &reaches[index];
+    for (index, plan) in plans.iter().enumerate() {
         let written_rule = &written["rules"][index];
-
-        let mut execute = execute(mode, &listener_name, &written_rule["execute"]);
-        plan_execute(target, rule, reach, mode, &mut execute, plan);
+        let execute = execute(plan, listener_name, &written_rule["execute"]);
         changes.push(Change::set(format!("rules[{index}].execute"), execute));
+        explain_mode(target, plan, edits);
+        refuse_obstacles(target, plan, &mut edits.refusals);
 
-        if let Some(payload) = jwt::plan(target, rule, reach, written_rule, plan) {
+        if let Some(payload) = jwt::edit(target, plan, written_rule, edits) {
             changes.push(Change::set(format!("rules[{index}].client.jwt_payload"), payload));
         }
-        cors::plan(target, rule, reach, plan);
+        cors::edit(target, &plan.rule, &plan.reach, edits);
         if !request.is_live {
-            clusters::close_idle_connections(target, reach, plan);
-        }
-        if *mode == Mode::Inner && !request.is_live {
-            inner::weights::plan(target, reach, plan);
-        }
-        if *mode == Mode::Direct || rule.asks_who_calls() {
-            clusters::note_calls(target, reach, *mode == Mode::Direct, plan);
+            clusters::close_idle_connections(target, &plan.reach, edits);
         }
     }
-    explain_unknown_filters(target, plan);
-
-    let rules = final_rules(target, changes, plan)?;
-    let config = rules.config()?;
     if !request.is_live {
-        limits::plan(target, &config, &reaches, plan);
+        inner::weights::edit(target, &listener_reaches, edits);
     }
-    replies::plan(target, plan);
-    header::plan(target, request, plan);
+    explain_unknown_filters(target, edits);
 
-    let is_attached = modes.iter().all(|mode| *mode == Mode::Attached);
-    filter::place(target, &rules, request, is_attached, plan)?;
-
-    if let Some(listener) = listener {
-        add_listener(target, listener, plan);
+    let rules = final_rules(target, &plans, changes, edits)?;
+    if !request.is_live {
+        let reaches: Vec<&Reach<'_>> = plans.iter().map(|plan| &plan.reach).collect();
+        limits::edit(target, &rules.config()?, &reaches, edits);
     }
-    Ok(())
+    replies::edit(target, edits);
+    header::edit(target, request, neighbours.has_several_chains, edits);
+
+    let is_attached = plans.iter().all(|plan| plan.mode == Mode::Attached);
+    let Some(wasm_file) = filter::place(target, &rules, request, is_attached, edits)? else {
+        return Ok(None);
+    };
+    let new_listener =
+        listener.and_then(|listener| if_new(target, listener, neighbours, &mut edits.refusals));
+
+    Ok(Some(Placed {
+        rules,
+        wasm_file,
+        new_listener,
+        calls: plans.iter().flat_map(|plan| clusters::calls(target, plan)).collect(),
+        is_hand_written: false,
+        lacks_routes: target.scope().lacks_routes(),
+    }))
 }
 
-/// Completes a rule's new `execute`, and adds to `plan` what its `mode` gains, loses or cannot do.
-fn plan_execute<'a>(
-    target: &Target<'a>,
-    rule: &Rule,
-    reach: &Reach<'a>,
-    mode: &Mode,
-    execute: &mut Value,
-    plan: &mut Plan,
-) {
-    if rule.execute != Execute::Attached && target.needs_client_connection(rule) {
-        plan.explain(format!(
-            "The rule `{}` is attached, because a later route may set a header from the client's \
-             certificate.",
-            rule.name
-        ));
+/// The rule's new `execute`, with the timeouts that the user has `written`.
+fn execute(plan: &RulePlan<'_>, listener: &str, written: &Value) -> Value {
+    let mut execute = match plan.mode {
+        Mode::Attached => return json!({ "mode": "attached" }),
+        Mode::Direct => json!({ "direct": true }),
+        Mode::InternalListener => json!({ "cluster": listener, "context": true }),
+    };
+    for field in ["mode", "timeout_ms", "listen_ms"] {
+        if let Some(value) = written.get(field) {
+            execute[field] = value.clone();
+        }
     }
 
-    if rule.execute != Execute::Attached
-        && let Some(setting) = reader_of_connection(target, rule, reach)
-    {
-        plan.explain(format!(
-            "The rule `{}` is attached, because its requests can take the route in {}, which needs \
-             a value that only the client's listener has. To detach the rule, let a \
-             `header_mutation` filter before Latchkey read that value instead.",
-            rule.name,
-            target.line(setting.path())
-        ));
-    }
-
-    if *mode == Mode::Direct {
+    if plan.mode == Mode::Direct {
         // An explicit `mode` tells later runs that the user has chosen `direct`.
         execute["mode"] = "detached".into();
     }
+    if let Timeout::Raised { timeout_ms } = plan.timeout {
+        execute["timeout_ms"] = timeout_ms.into();
+    }
+    execute
+}
 
-    if *mode != Mode::Attached {
-        for obstacle in obstacles::of_reach(target, reach) {
-            obstacle.refuse(target, plan);
-        }
-        fit_timeout(target, rule, reach, execute, plan);
-        if *mode == Mode::Inner {
-            for obstacle in obstacles::of_chance(reach) {
-                obstacle.refuse(target, plan);
-            }
-        }
-    } else if !rule.key.is_session {
-        plan.explain("In attached mode, a client that hangs up leaves a stuck key.".to_owned());
+/// Tells the user why a rule is attached, and what its mode costs.
+fn explain_mode(target: &Target<'_>, plan: &RulePlan<'_>, edits: &mut Edits) {
+    let name = &plan.rule.name;
+    for reason in &plan.attach_reasons {
+        edits.explain(match reason {
+            AttachReason::FutureCertificateRoute => format!(
+                "The rule `{name}` is attached, because a later route may set a header from the \
+                 client's certificate."
+            ),
+            AttachReason::ReadsConnection(setting) => format!(
+                "The rule `{name}` is attached, because its requests can take the route in {}, \
+                 which needs a value that only the client's listener has. To detach the rule, let \
+                 a `header_mutation` filter before Latchkey read that value instead.",
+                target.line(setting.path())
+            ),
+        });
+    }
+
+    if plan.mode == Mode::Attached && !plan.rule.key.is_session {
+        edits.explain("In attached mode, a client that hangs up leaves a stuck key.".to_owned());
+    }
+    if let Timeout::RouteHasNone { route, timeout_ms } = &plan.timeout {
+        edits.explain(format!(
+            "The route in {} has no timeout, but the rule `{name}` needs one, and waits \
+             {timeout_ms} ms. If a request can take longer, raise the rule's `execute.timeout_ms`.",
+            target.line(&route.path_of("route.timeout"))
+        ));
     }
 }
 
-fn explain_unknown_filters(target: &Target<'_>, plan: &mut Plan) {
+/// Adds a refusal for each setting that the rule's mode cannot reproduce.
+fn refuse_obstacles(target: &Target<'_>, plan: &RulePlan<'_>, refusals: &mut Findings) {
+    let mut all = Vec::new();
+    if plan.mode != Mode::Attached {
+        all.extend(obstacles::of_reach(target, &plan.reach));
+    }
+    if plan.mode == Mode::InternalListener {
+        all.extend(obstacles::of_chance(&plan.reach));
+    }
+    for obstacle in all {
+        obstacle.refuse(target, refusals);
+    }
+}
+
+fn explain_unknown_filters(target: &Target<'_>, edits: &mut Edits) {
     for unknown in filters::of_user(target.manager).filter(|filter| !filters::is_known(filter)) {
-        plan.explain(format!(
+        edits.explain(format!(
             "Latchkey does not know the filter `{}` in {}. It runs once for each request, as \
              before. If it changes paths or chooses hosts, test a guarded request before you \
              deploy.",
@@ -182,42 +212,40 @@ fn explain_unknown_filters(target: &Target<'_>, plan: &mut Plan) {
     }
 }
 
-/// Adds a generated listener to the plan, unless another manager already shares it.
-fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
-    let Listener { name, value, cluster } = listener;
+/// Returns the generated `listener`, unless an earlier target already has it.
+fn if_new(
+    target: &Target<'_>,
+    listener: InternalListener,
+    neighbours: &Neighbours<'_>,
+    refusals: &mut Findings,
+) -> Option<InternalListener> {
     if let Some(obstacle) = inner::unseen_routes(target) {
-        obstacle.refuse(target, plan);
+        obstacle.refuse(target, refusals);
     }
 
-    match plan.inner.iter().find(|planned| planned.name == name) {
-        None => {
-            let discovered_in = target.discovered_in().map(str::to_owned);
-            let table = target.table();
-            plan.inner.push(InternalListener { name, value, cluster, table, discovered_in });
-        }
-        Some(planned) if planned.value == value && has_same_table(target, planned) => {}
-        Some(_) => {
-            let what = "another filter chain has the same listener, name and match, so their \
-                        guarded requests could be mixed up";
-            let place = target.place(target.manager.chain.path());
-            plan.refuse(Lint::CannotBeAdded, place, what, "a `name` of its own for each");
-        }
+    let Some(earlier) = neighbours.listeners.iter().find(|other| other.name == listener.name)
+    else {
+        return Some(listener);
+    };
+    if earlier.value != listener.value || !has_same_table(target, earlier) {
+        let what = "another filter chain has the same listener, name and match, so their guarded \
+                    requests could be mixed up";
+        let place = target.place(target.manager.chain.path());
+        refusals.add(Lint::CannotBeAdded, place, what, "a `name` of its own for each");
     }
+    None
 }
 
 /// The rules after `changes`, with waits that fit their timeouts.
-/// Explains the result in `plan`.
+/// Explains the result in `edits`.
 fn final_rules(
     target: &Target<'_>,
+    plans: &[RulePlan<'_>],
     mut changes: Vec<Change>,
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) -> Result<Document, InputError> {
-    let written = target.rules.json();
     let old_rules = target.guard.and_then(Guard::config).map(|old| old.rules).unwrap_or_default();
-    for (index, rule) in target.config.rules.iter().enumerate() {
-        let routes = Reach::of(target, rule).routes;
-        let known = (!target.lacks_routes()).then_some(routes.as_slice());
-        let retries = Retries::at_stake(target.gateway, known, rule, &written["rules"][index]);
+    for (index, RulePlan { rule, reach, retries, .. }) in plans.iter().enumerate() {
         // Safe retries that Envoy's file keeps stay, unless the new rules say otherwise.
         let was_kept = old_rules
             .iter()
@@ -225,21 +253,21 @@ fn final_rules(
         if was_kept && matches!(retries, Retries::Unsent) {
             changes.push(Change::set(format!("rules[{index}].unkeyed_retries"), "keep"));
         } else if let Some(choice) = retries.choice_for(rule) {
-            plan.explain(choice);
+            edits.explain(choice);
         }
 
-        let mut clusters = routes.iter().flat_map(|route| target.gateway.clusters_of(route));
+        let mut clusters = reach.routes.iter().flat_map(|route| target.gateway.clusters_of(route));
         if clusters.any(has_tls) {
-            changes.extend(keep_key_for_provider(target, index, &old_rules, plan));
+            changes.extend(keep_key_for_provider(target, index, &old_rules, edits));
         }
     }
 
     let changed = rules::changed(&target.rules, &changes)?;
     let rules = fit_waits_to_timeouts(&target.config, &changed)?;
     if rules.text != changed.text {
-        plan.gains.insert("retries that wait as long as the timeout");
+        edits.gains.insert("retries that wait as long as the timeout");
     }
-    rules::summary::explain(target, &rules, plan)?;
+    rules::summary::explain(target, &rules, edits)?;
     Ok(rules)
 }
 
@@ -249,7 +277,7 @@ fn keep_key_for_provider(
     target: &Target<'_>,
     index: usize,
     old_rules: &[Rule],
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) -> Option<Change> {
     let rule = &target.config.rules[index];
     let old_index = old_rules.iter().position(|old| old.name == rule.name)?;
@@ -267,7 +295,7 @@ fn keep_key_for_provider(
     let would_lose_key = rule.key.upstream_without_body != UpstreamKey::Derived;
     if old_upstream == "derived" {
         if would_lose_key {
-            plan.explain(format!(
+            edits.explain(format!(
                 "The rule `{}` keeps `\"upstream\": \"derived\"`, so a request without a body has \
                  `Idempotency-Key`, as a provider needs it. If your service is behind your own \
                  Caddy or Traefik, write `operation`. It then gets the key of each request in \
@@ -280,7 +308,7 @@ fn keep_key_for_provider(
 
     // The file does not tell a provider from a proxy, which would repeat such a request.
     if would_lose_key && old_rules[old_index].key.upstream_without_body == UpstreamKey::Derived {
-        plan.explain(format!(
+        edits.explain(format!(
             "Under the rule `{}`, a request without a body no longer has `Idempotency-Key`. If \
              your service is a provider that needs it, write `\"key\": {{ \"upstream\": \"derived\" }}`.",
             rule.name
@@ -314,180 +342,85 @@ fn own_cluster(target: &Target<'_>) -> Option<String> {
 }
 
 /// Changes only the filter's configuration. `latchkey check` then judges the rest.
-fn plan_rules_only(
+fn edit_rules_only(
     target: &Target<'_>,
     mut changes: Vec<Change>,
     request: &IntoRequest,
-    plan: &mut Plan,
-) -> Result<(), InputError> {
+    neighbours: &Neighbours<'_>,
+    edits: &mut Edits,
+) -> Result<Option<Placed>, InputError> {
     let rules = target.config.rules.iter().enumerate();
     for (index, _) in rules.filter(|(_, rule)| rule.has_default_execute) {
         if let Some(cluster) = own_cluster(target) {
             changes.push(Change::set(format!("rules[{index}].execute.cluster"), cluster));
-        } else if request.rules.is_some() && !obstacles::require_known_requests(target, plan) {
-            return Ok(());
+        } else if request.rules.is_some()
+            && !obstacles::require_known_requests(target, &mut edits.refusals)
+        {
+            return Ok(None);
         }
     }
 
-    plan.explain(format!(
+    edits.explain(format!(
         "You have set up Latchkey by hand in {}, so its filters and routes stay as they are.",
         target.listener()
     ));
-    plan.has_other_filters = true;
-    header::plan(target, request, plan);
+    header::edit(target, request, neighbours.has_several_chains, edits);
 
-    let rules = final_rules(target, changes, plan)?;
+    let rules = final_rules(target, &target.plan(request), changes, edits)?;
     let config = rules.config()?;
     // Envoy must not cut off a wait that we have raised.
     let mut new_and_old = config.rules.iter().zip(&target.config.rules);
     if !request.is_live
         && new_and_old.any(|(new, old)| new.on_conflict.wait_ms > old.on_conflict.wait_ms)
     {
-        limits::plan(target, &config, &[], plan);
+        limits::edit(target, &config, &[], edits);
     }
 
-    match target.guard {
-        Some(guard) => filter::update(guard, &rules, request, plan),
+    let wasm_file = match target.guard {
+        Some(guard) => Some(filter::update(guard, &rules, request, edits)?),
         None => {
             let is_attached = false;
-            filter::place(target, &rules, request, is_attached, plan)
+            filter::place(target, &rules, request, is_attached, edits)?
         }
-    }
-}
-
-/// The mode of each rule.
-fn choose_all<'a>(
-    target: &Target<'a>,
-    reaches: &[Reach<'a>],
-    request: &IntoRequest,
-    plan: &mut Plan,
-) -> Vec<Mode> {
-    let mut modes = Vec::new();
-    for (rule, reach) in target.config.rules.iter().zip(reaches) {
-        let mode = choose(target, rule, reach, request);
-        if mode == Mode::Inner && direct::is_chosen(target, rule, request) {
-            plan.explain(format!(
-                "The rule `{}` asks for a direct call, but uses the internal listener, because a \
-                 direct call would skip a setting of its route, listener or cluster.",
-                rule.name
-            ));
-        }
-        modes.push(mode);
-    }
-    modes
-}
-
-fn choose<'a>(target: &Target<'a>, rule: &Rule, reach: &Reach<'a>, request: &IntoRequest) -> Mode {
-    let needs_router =
-        target.needs_client_connection(rule) || reader_of_connection(target, rule, reach).is_some();
-    if request.attached || rule.execute == Execute::Attached || needs_router {
-        return Mode::Attached;
-    }
-
-    // A direct call skips each later edit of its route, so only the user can choose it.
-    if direct::is_chosen(target, rule, request) && !direct::needs_listener(target, reach) {
-        Mode::Direct
-    } else {
-        Mode::Inner
-    }
-}
-
-/// The setting by which one of the rule's routes reads the client's connection, unless the user
-/// wants the rule detached anyway. The check of the result then refuses the file.
-fn reader_of_connection<'a>(
-    target: &Target<'a>,
-    rule: &Rule,
-    reach: &Reach<'a>,
-) -> Option<Node<'a>> {
-    let reader = |route: &Route<'a>, sides: &[Side]| {
-        condition_on_connection(route).or_else(|| change_by_connection(route, sides))
     };
-    let usual = reach.routes.iter().find_map(|route| reader(route, &Side::BOTH));
-    // A client could choose such a spelling, so that its own value of a header reaches the service.
-    let other = || reach.fallbacks.iter().find_map(|route| reader(route, &[Side::Request]));
-    usual.or_else(other).filter(|_| !target.is_detached_by_choice(rule))
+    Ok(wasm_file.map(|wasm_file| Placed {
+        rules,
+        wasm_file,
+        new_listener: None,
+        calls: Vec::new(),
+        is_hand_written: true,
+        lacks_routes: false,
+    }))
 }
 
-/// Whether the `planned` listener follows each edit of the target's routes.
-fn has_same_table(target: &Target<'_>, planned: &InternalListener) -> bool {
-    match (target.table(), &planned.table) {
+/// Whether the `listener` of another target follows each edit of the target's routes.
+fn has_same_table(target: &Target<'_>, listener: &InternalListener) -> bool {
+    match (target.table(), &listener.table) {
         (Some(own), Some(other)) => target.gateway.is_written_once(&own, other),
         (own, other) => own == *other,
     }
 }
 
-/// The manager's internal listener, for the rules in [`Mode::Inner`]. Static managers with the same
+/// The manager's internal listener, for the rules with these `reaches`. Static managers with the same
 /// routes share one, so that they can also go on sharing their filters through an anchor.
 fn listener(
     target: &Target<'_>,
-    modes: &[Mode],
-    reaches: &[Reach<'_>],
-    kept: &[String],
-    plan: &Plan,
-) -> Result<Listener, InputError> {
-    let inner = modes.iter().zip(reaches).filter(|(mode, _)| matches!(mode, Mode::Inner));
-    let reaches: Vec<&Reach<'_>> = inner.map(|(_, reach)| reach).collect();
-
+    reaches: &[&Reach<'_>],
+    neighbours: &Neighbours<'_>,
+) -> Result<InternalListener, InputError> {
     let can_share = |other: &&InternalListener| {
         other.discovered_in.is_none()
             && target.discovered_in().is_none()
             && has_same_table(target, other)
     };
-    for other in plan.inner.iter().filter(can_share) {
-        let listener = Listener::generate(target, &other.name, &reaches)?;
+    for other in neighbours.listeners.iter().filter(can_share) {
+        let listener = InternalListener::generate(target, &other.name, reaches)?;
         if listener.value == other.value && listener.cluster == other.cluster {
             return Ok(listener);
         }
     }
 
-    Listener::generate(target, &inner::name(target, kept, plan), &reaches)
-}
-
-/// The rule's `execute`, with the timeouts that the user has `written`.
-fn execute(mode: &Mode, listener: &str, written: &Value) -> Value {
-    let mut execute = match mode {
-        Mode::Attached => return json!({ "mode": "attached" }),
-        Mode::Direct => json!({ "direct": true }),
-        Mode::Inner => json!({ "cluster": listener, "context": true }),
-    };
-
-    for field in ["mode", "timeout_ms", "listen_ms"] {
-        if let Some(value) = written.get(field) {
-            execute[field] = value.clone();
-        }
-    }
-    execute
-}
-
-/// Gives a payment at least the time that its route gave it.
-fn fit_timeout(
-    target: &Target<'_>,
-    rule: &Rule,
-    reach: &Reach<'_>,
-    execute: &mut Value,
-    plan: &mut Plan,
-) {
-    let written_ms = execute["timeout_ms"].as_u64();
-    let rule_ms = written_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS.into());
-
-    let timeouts = reach
-        .routes
-        .iter()
-        .filter_map(|route| Some((route.node.milliseconds("route.timeout")?, route)));
-    // `NO_TIMEOUT_MS` ranks just above the rule's timeout, so a longer real timeout still wins.
-    let longest =
-        timeouts.max_by_key(|(ms, _)| if *ms == NO_TIMEOUT_MS { rule_ms + 1 } else { *ms });
-    let Some((route_ms, route)) = longest else { return };
-
-    if route_ms == NO_TIMEOUT_MS {
-        plan.explain(format!(
-            "The route in {} has no timeout, but the rule `{}` needs one, and waits {rule_ms} ms. \
-             If a request can take longer, raise the rule's `execute.timeout_ms`.",
-            target.line(&route.node.path_of("route.timeout")),
-            rule.name
-        ));
-    } else if route_ms > rule_ms && written_ms.is_none() {
-        // `latchkey check` warns about a written timeout that is too short.
-        execute["timeout_ms"] = route_ms.min(EXECUTE_TIMEOUT_MAX_MS.into()).into();
-    }
+    let of_targets = neighbours.listeners.iter().map(|other| &other.name);
+    let used: Vec<&str> = neighbours.kept.iter().chain(of_targets).map(String::as_str).collect();
+    InternalListener::generate(target, &inner::name(target, &used), reaches)
 }

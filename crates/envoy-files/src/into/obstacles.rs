@@ -8,16 +8,18 @@
 use latchkey_core::config::Rule;
 use serde_json::Value;
 
+use super::edits::Edits;
 use super::filters;
-use super::plan::{Plan, Target};
-use super::reach::Reach;
 use super::request::IntoRequest;
+use super::target::Target;
 use crate::checks::Widening;
 use crate::execution::{
     Command, Role, Side, Source, commands, commands_within, header_changes, levels, messages,
 };
+use crate::finding::Findings;
 use crate::lint::Lint;
 use crate::node::Node;
+use crate::planner::Reach;
 use crate::read::{RULE, Route, http_options};
 
 /// The advice for most obstacles.
@@ -68,31 +70,31 @@ impl Obstacle {
         Self { lint, instead: OWN_ROUTE.to_owned(), ..Self::new(node, what) }
     }
 
-    pub(super) fn refuse(self, target: &Target<'_>, plan: &mut Plan) {
-        plan.refuse(self.lint, target.place(&self.path), &self.what, &self.instead);
+    pub(super) fn refuse(self, target: &Target<'_>, refusals: &mut Findings) {
+        refusals.add(self.lint, target.place(&self.path), self.what, self.instead);
     }
 }
 
-/// Whether we can tell which routes a rule's requests take. If not, this adds a refusal to `plan`.
-pub(super) fn require_known_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
-    require_listed_routes(target, plan)
-        && require_router_last(target, plan)
-        && require_known_paths(target, plan)
+/// Whether we can tell which routes a rule's requests take. If not, this adds to `refusals`.
+pub(super) fn require_known_requests(target: &Target<'_>, refusals: &mut Findings) -> bool {
+    require_listed_routes(target, refusals)
+        && require_router_last(target, refusals)
+        && require_known_paths(target, refusals)
 }
 
-/// Whether the routes are a list, or come by RDS. If not, this adds a refusal to `plan`.
-fn require_listed_routes(target: &Target<'_>, plan: &mut Plan) -> bool {
+/// Whether the routes are a list, or come by RDS. If not, this adds to `refusals`.
+fn require_listed_routes(target: &Target<'_>, refusals: &mut Findings) -> bool {
     if let Some(field) = filters::unsupported_routes(target.manager) {
         let name = field.path().rsplit('.').next().unwrap_or_default();
         let what = format!("the routes come from `{name}`, and not from a list in this file");
-        plan.refuse(Lint::CannotBeAdded, target.place(field.path()), &what, LISTED_ROUTES);
+        refusals.add(Lint::CannotBeAdded, target.place(field.path()), &what, LISTED_ROUTES);
         return false;
     }
     true
 }
 
-/// Whether the last filter is Envoy's router. If not, this adds a refusal to `plan`.
-fn require_router_last(target: &Target<'_>, plan: &mut Plan) -> bool {
+/// Whether the last filter is Envoy's router. If not, this adds to `refusals`.
+fn require_router_last(target: &Target<'_>, refusals: &mut Findings) -> bool {
     let manager = target.manager;
     if !manager.filters.last().is_some_and(|filter| filter.is_router()) {
         let place = target.place(&manager.node.path_of("http_filters"));
@@ -111,15 +113,15 @@ fn require_router_last(target: &Target<'_>, plan: &mut Plan) -> bool {
                 "`envoy.filters.http.router` as the last of `http_filters`",
             )
         };
-        plan.refuse(Lint::CannotBeAdded, place, what, instead);
+        refusals.add(Lint::CannotBeAdded, place, what, instead);
         return false;
     }
     true
 }
 
 /// Whether the rules' paths can be trusted, although a script may rewrite a request's path. If not,
-/// this adds a refusal to `plan`.
-fn require_known_paths(target: &Target<'_>, plan: &mut Plan) -> bool {
+/// this adds to `refusals`.
+fn require_known_paths(target: &Target<'_>, refusals: &mut Findings) -> bool {
     let manager = target.manager;
     let script = manager.filters.iter().find(|filter| manager.rewrites_path(filter));
     let Some(script) = script else { return true };
@@ -129,9 +131,8 @@ fn require_known_paths(target: &Target<'_>, plan: &mut Plan) -> bool {
     }
 
     // A route that names its rule in its metadata confirms which requests the rule gets.
-    let is_named = |rule: &Rule| {
-        Reach::of(target, rule).routes.iter().any(|route| route.node.text(RULE).is_some())
-    };
+    let is_named =
+        |rule: &Rule| target.reach(rule).routes.iter().any(|route| route.node.text(RULE).is_some());
     let Some(rule) = target.config.rules.iter().find(|rule| !is_named(rule)) else { return true };
 
     let what = format!(
@@ -146,7 +147,7 @@ fn require_known_paths(target: &Target<'_>, plan: &mut Plan) -> bool {
          rule guards all paths of such a route",
         rule.name
     );
-    plan.refuse(Lint::CannotBeAdded, target.place(script.node.path()), &what, &instead);
+    refusals.add(Lint::CannotBeAdded, target.place(script.node.path()), &what, &instead);
     false
 }
 
@@ -154,7 +155,7 @@ fn require_known_paths(target: &Target<'_>, plan: &mut Plan) -> bool {
 ///
 /// That is a refusal if flags add Latchkey for the first time, because the user wants only these
 /// paths guarded. Otherwise it is a note.
-pub(super) fn report_widenings(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
+pub(super) fn report_widenings(target: &Target<'_>, request: &IntoRequest, edits: &mut Edits) {
     let changes_paths = request.rules.is_some() || !request.removed_paths.is_empty();
     if !changes_paths {
         return;
@@ -163,9 +164,14 @@ pub(super) fn report_widenings(target: &Target<'_>, request: &IntoRequest, plan:
     for rule in &target.config.rules {
         for Widening { path, what } in Widening::all(target.gateway, target.manager, rule) {
             if target.guard.is_none() && request.is_from_flags {
-                plan.refuse(Lint::CannotBeAdded, target.place(&path), &what, Widening::INSTEAD);
+                edits.refusals.add(
+                    Lint::CannotBeAdded,
+                    target.place(&path),
+                    &what,
+                    Widening::INSTEAD,
+                );
             } else {
-                plan.explain(format!("In {}, {what}.", target.line(&path)));
+                edits.explain(format!("In {}, {what}.", target.line(&path)));
             }
         }
     }

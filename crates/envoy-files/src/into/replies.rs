@@ -3,7 +3,8 @@
 
 use serde_json::json;
 
-use super::plan::{Plan, Target};
+use super::edits::Edits;
+use super::target::Target;
 use crate::checks::{OWN_REPLIES, mappers_for_our_replies};
 use crate::edit::Change;
 use crate::read::REPLY_MAPPER;
@@ -12,7 +13,7 @@ const COMMENT: &str =
     "Latchkey generated this mapper. It leaves responses and replays as they are.";
 
 /// Envoy applies only the first mapper that matches, so ours comes first and changes nothing.
-pub(super) fn plan(target: &Target<'_>, plan: &mut Plan) {
+pub(super) fn edit(target: &Target<'_>, edits: &mut Edits) {
     let manager = &target.manager.node;
     let Some(list) = manager.at("local_reply_config.mappers") else { return };
     if mappers_for_our_replies(manager).is_empty() {
@@ -26,6 +27,6 @@ pub(super) fn plan(target: &Target<'_>, plan: &mut Plan) {
         },
     });
     let first = json!({ "filter": { "extension_filter": filter } });
-    plan.change(Change::insert(list.path(), 0, first).with_comment(COMMENT));
-    plan.adjusted.insert("local_reply_config.mappers");
+    edits.change(Change::insert(list.path(), 0, first).with_comment(COMMENT));
+    edits.adjusted.insert("local_reply_config.mappers");
 }

@@ -48,7 +48,7 @@ pub struct IntoRequest {
     pub may_stop_guarding: bool,
     /// Whether listeners without Latchkey stay without it, if another one has it.
     pub keeps_listeners: bool,
-    /// Whether Envoy goes on running. The plan then leaves out what the rules can do without, such
+    /// Whether Envoy goes on running. The edits then leave out what the rules can do without, such
     /// as higher limits.
     pub is_live: bool,
 }

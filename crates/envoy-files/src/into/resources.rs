@@ -7,8 +7,8 @@
 
 use serde_json::Value;
 
-use super::inner;
-use super::plan::{InternalListener, Plan};
+use super::edits::Edits;
+use super::inner::{self, InternalListener};
 use super::request::IntoRequest;
 use crate::edit::Change;
 use crate::endpoint::Endpoint;
@@ -31,58 +31,58 @@ const STATE_PORT: u16 = 7070;
 const LISTENER_COMMENT: &str = "Latchkey sends guarded requests through this listener, which has \
                                 your routes. Do not edit it.";
 
-/// Plans to add or update the shared parts that `plan` needs, and to remove the generated ones that
-/// nothing uses. `kept` names the internal listeners that unchanged Latchkey filters call.
-pub(super) fn plan(
+/// Adds or updates the `state_clusters` and the internal `listeners`, and removes the generated parts
+/// that nothing uses. `kept` names the internal listeners that unchanged Latchkey filters call.
+pub(super) fn edit(
     gateway: &Gateway<'_>,
     request: &IntoRequest,
+    state_clusters: &[String],
+    listeners: &[InternalListener],
     kept: &[String],
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) -> Result<(), InputError> {
     let Some(bootstrap) = &gateway.bootstrap else { return Ok(()) };
-    for name in plan.state_clusters.clone() {
-        plan_state_cluster(gateway, &name, request, plan)?;
+    for name in state_clusters {
+        edit_state_cluster(gateway, name, request, edits)?;
     }
 
     if request.state_tls.is_some() {
-        name_node(bootstrap, plan);
+        name_node(bootstrap, edits);
     }
 
-    let listeners = std::mem::take(&mut plan.inner);
-    for listener in &listeners {
-        put_listener(gateway, listener, plan);
+    for listener in listeners {
+        put_listener(gateway, listener, edits);
         let comment = "Latchkey generated this cluster. It leads to the internal listener.";
         let clusters = bootstrap.items(CLUSTERS);
         let old = clusters.iter().find(|old| old.text("name") == Some(&listener.name));
-        put(old, CLUSTERS, listener.cluster.clone(), comment, plan);
+        put(old, CLUSTERS, listener.cluster.clone(), comment, edits);
     }
     if gateway.has_served_listeners() {
-        add_empty_module(bootstrap, plan)?;
+        add_empty_module(bootstrap, edits)?;
     }
 
     let all = gateway.listeners().into_iter();
     let (unused, others): (Vec<_>, Vec<_>) =
-        all.partition(|listener| is_unused(listener, &listeners, kept));
+        all.partition(|listener| is_unused(listener, listeners, kept));
     for listener in &unused {
-        plan.change(Change::remove(listener.path()));
+        edits.change(Change::remove(listener.path()));
     }
     // Envoy restarts with the new bootstrap before it gets the new listeners, and the old ones still
     // call their clusters.
     let may_be_called = bootstrap.at("dynamic_resources.lds_config").is_some();
     for cluster in bootstrap.items(CLUSTERS) {
-        if is_unused(&cluster, &listeners, kept) && !may_be_called {
-            plan.change(Change::remove(cluster.path()));
+        if is_unused(&cluster, listeners, kept) && !may_be_called {
+            edits.change(Change::remove(cluster.path()));
         }
     }
 
     let others_need_extension = gateway.may_have_more()
         || others.iter().any(|listener| listener.get("internal_listener").is_some());
     if !listeners.is_empty() {
-        add_extension(bootstrap, plan)?;
+        add_extension(bootstrap, edits)?;
     } else if !unused.is_empty() && !others_need_extension {
-        remove_extension(bootstrap, plan);
+        remove_extension(bootstrap, edits);
     }
-    plan.inner = listeners;
     Ok(())
 }
 
@@ -95,21 +95,21 @@ fn is_unused(resource: &Node<'_>, planned: &[InternalListener], kept: &[String])
 }
 
 /// Adds the bootstrap extension that internal listeners need, unless the file has it.
-fn add_extension(bootstrap: &Node<'_>, plan: &mut Plan) -> Result<(), InputError> {
+fn add_extension(bootstrap: &Node<'_>, edits: &mut Edits) -> Result<(), InputError> {
     if !bootstrap.items(EXTENSIONS).iter().any(enables_internal_listeners) {
-        plan.change(Change::append(EXTENSIONS, parts::execute_extension()?));
+        edits.change(Change::append(EXTENSIONS, parts::execute_extension()?));
     }
     Ok(())
 }
 
 /// Removes the extension for internal listeners, and the whole list if it has no other.
-fn remove_extension(bootstrap: &Node<'_>, plan: &mut Plan) {
+fn remove_extension(bootstrap: &Node<'_>, edits: &mut Edits) {
     let extensions = bootstrap.items(EXTENSIONS);
     if let Some(extension) =
         extensions.iter().find(|extension| enables_internal_listeners(extension))
     {
         let path = if extensions.len() == 1 { EXTENSIONS } else { extension.path() };
-        plan.change(Change::remove(path));
+        edits.change(Change::remove(path));
     }
 }
 
@@ -119,29 +119,29 @@ fn enables_internal_listeners(extension: &Node<'_>) -> bool {
 
 /// Gives Envoy a `node.id` and a `node.cluster` if it lacks them. Without these, it does not start
 /// if it has to watch certificate files.
-fn name_node(bootstrap: &Node<'_>, plan: &mut Plan) {
+fn name_node(bootstrap: &Node<'_>, edits: &mut Edits) {
     for (field, name) in [("node.id", "gateway-1"), ("node.cluster", "gateways")] {
         if bootstrap.at(field).is_none() {
-            plan.change(Change::set(field, name));
-            plan.adjusted.insert(field);
+            edits.change(Change::set(field, name));
+            edits.adjusted.insert(field);
         }
     }
 }
 
 /// Envoy before 1.38 can crash if it gets its first Wasm filter while it runs.
-fn add_empty_module(bootstrap: &Node<'_>, plan: &mut Plan) -> Result<(), InputError> {
+fn add_empty_module(bootstrap: &Node<'_>, edits: &mut Edits) -> Result<(), InputError> {
     let is_module = |item: &Node<'_>| item.text("typed_config.config.name") == Some(START_V8);
     if !bootstrap.items(EXTENSIONS).iter().any(is_module) {
         let comment =
             "Without this empty module, Envoy 1.36 and 1.37 can crash when Latchkey comes.";
-        plan.change(Change::append(EXTENSIONS, parts::start_v8()?).with_comment(comment));
+        edits.change(Change::append(EXTENSIONS, parts::start_v8()?).with_comment(comment));
     }
     Ok(())
 }
 
 /// Puts `listener` into the list that has the client's listener. If the user has moved the client's
 /// listener, such as from the bootstrap to LDS, the internal listener moves too.
-fn put_listener(gateway: &Gateway<'_>, listener: &InternalListener, plan: &mut Plan) {
+fn put_listener(gateway: &Gateway<'_>, listener: &InternalListener, edits: &mut Edits) {
     let list = listener.discovered_in.as_deref().unwrap_or(LISTENERS);
     let mut value = listener.value.clone();
     if listener.discovered_in.is_some() {
@@ -151,47 +151,51 @@ fn put_listener(gateway: &Gateway<'_>, listener: &InternalListener, plan: &mut P
     let all = gateway.listeners();
     let mut old = all.iter().find(|old| old.text("name") == Some(&listener.name));
     if let Some(elsewhere) = old.take_if(|old| !old.path().starts_with(list)) {
-        plan.change(Change::remove(elsewhere.path()));
-        plan.gains.insert("guarded requests that follow a new route while Envoy runs");
+        edits.change(Change::remove(elsewhere.path()));
+        edits.gains.insert("guarded requests that follow a new route while Envoy runs");
     }
-    put(old, list, value, LISTENER_COMMENT, plan);
+    put(old, list, value, LISTENER_COMMENT, edits);
 }
 
-/// Replaces the `old` item, or appends `item` to `list`. If that changes an item, `plan.gains` gets
+/// Replaces the `old` item, or appends `item` to `list`. If that changes an item, `edits.gains` gets
 /// what the new one improves, for `latchkey check` to report.
-fn put(old: Option<&Node<'_>>, list: &str, item: Value, comment: &str, plan: &mut Plan) {
+fn put(old: Option<&Node<'_>>, list: &str, item: Value, comment: &str, edits: &mut Edits) {
     if old.is_some_and(|old| *old.value() != item) {
-        plan.gains.insert(inner::GAIN);
+        edits.gains.insert(inner::GAIN);
     }
-    plan.change(match old {
+    edits.change(match old {
         Some(old) => Change::set(old.path(), item),
         None => Change::append(list, item).with_comment(comment),
     });
 }
 
-fn plan_state_cluster(
+fn edit_state_cluster(
     gateway: &Gateway<'_>,
     name: &str,
     request: &IntoRequest,
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) -> Result<(), InputError> {
     match gateway.cluster(name) {
-        Some(old) => update_state_cluster(gateway, name, old, request, plan),
+        Some(old) => update_state_cluster(gateway, name, old, request, edits),
         // The filter has worked so far, so its cluster comes from a control plane.
         None if gateway.may_have_more() && !gateway.guards().is_empty() => Ok(()),
-        None => add_state_cluster(name, request, plan),
+        None => add_state_cluster(name, request, edits),
     }
 }
 
-fn add_state_cluster(name: &str, request: &IntoRequest, plan: &mut Plan) -> Result<(), InputError> {
+fn add_state_cluster(
+    name: &str,
+    request: &IntoRequest,
+    edits: &mut Edits,
+) -> Result<(), InputError> {
     let usual = Endpoint { host: "127.0.0.1".to_owned(), port: STATE_PORT };
     let endpoint = request.state.as_ref().unwrap_or(&usual);
     let tls = request.state_tls.as_deref();
     let cluster = parts::state_cluster(name, endpoint, &request.more_servers, tls)?;
 
     let comment = "Latchkey keeps its keys here: the state endpoint of `latchkey serve`.";
-    plan.change(Change::append(CLUSTERS, cluster).with_comment(comment));
-    plan.explain(format!(
+    edits.change(Change::append(CLUSTERS, cluster).with_comment(comment));
+    edits.explain(format!(
         "Envoy calls the server at {}.",
         addresses(endpoint, &request.more_servers)
     ));
@@ -199,20 +203,20 @@ fn add_state_cluster(name: &str, request: &IntoRequest, plan: &mut Plan) -> Resu
 }
 
 /// Whether the user's cluster `old` may become the state cluster. If it seems to have another
-/// purpose, this adds a refusal to `plan`.
+/// purpose, this adds a refusal to `edits`.
 fn may_adopt(
     gateway: &Gateway<'_>,
     name: &str,
     old: &Node<'_>,
     request: &IntoRequest,
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) -> bool {
     let mut routes =
         gateway.managers.iter().filter_map(|manager| gateway.all_routes(manager)).flatten();
     if routes.any(|route| route.clusters().contains(&name)) {
         let what = format!("your routes already use a cluster `{name}`");
         let instead = "another name in `state.cluster` of rules.json";
-        plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
+        edits.refusals.add(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
         return false;
     }
 
@@ -221,7 +225,7 @@ fn may_adopt(
             format!("you already have a cluster `{name}`, which may not lead to `latchkey serve`");
         let instead = "another name for your cluster, or in `state.cluster` of rules.json. If it \
                        does lead there, confirm its address with `--state`";
-        plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
+        edits.refusals.add(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
         return false;
     }
     true
@@ -233,10 +237,10 @@ fn update_state_cluster(
     name: &str,
     old: &Node<'_>,
     request: &IntoRequest,
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) -> Result<(), InputError> {
     let has_latchkey = !gateway.guards().is_empty();
-    if !has_latchkey && !may_adopt(gateway, name, old, request, plan) {
+    if !has_latchkey && !may_adopt(gateway, name, old, request, edits) {
         return Ok(());
     }
 
@@ -248,7 +252,7 @@ fn update_state_cluster(
         Some(_) | None => &request.more_servers,
     };
     if request.state.is_some() && more.len() > request.more_servers.len() {
-        plan.explain(format!(
+        edits.explain(format!(
             "The cluster `{name}` still leads to {}. To keep only its first server, delete the \
              others in the file.",
             addresses(endpoint, more)
@@ -258,21 +262,21 @@ fn update_state_cluster(
     let tls = request.state_tls.as_deref();
     let new = parts::state_cluster(name, endpoint, more, tls)?;
     if old_servers.split_first() != Some((endpoint, more)) {
-        plan.explain(format!("The cluster `{name}` now leads to {}.", addresses(endpoint, more)));
+        edits.explain(format!("The cluster `{name}` now leads to {}.", addresses(endpoint, more)));
         if tls.is_none() && old.get("transport_socket").is_some() {
-            plan.explain(
+            edits.explain(
                 "Its TLS still accepts only the old servers' names. To add the new ones, repeat \
                  --state-tls."
                     .to_owned(),
             );
         }
         for field in ["type", "load_assignment"] {
-            plan.change(Change::set(old.path_of(field), new[field].clone()));
+            edits.change(Change::set(old.path_of(field), new[field].clone()));
         }
         // Several servers need health checks.
         for (field, value) in new.as_object().into_iter().flatten() {
             if old.get(field).is_none() {
-                plan.change(Change::set(old.path_of(field), value.clone()));
+                edits.change(Change::set(old.path_of(field), value.clone()));
             }
         }
     }
@@ -281,10 +285,10 @@ fn update_state_cluster(
         && request.state.is_some()
         && old.get(FAMILY).is_none()
     {
-        plan.change(Change::set(old.path_of(FAMILY), family.clone()));
+        edits.change(Change::set(old.path_of(FAMILY), family.clone()));
     }
     if let Some(socket) = new.get("transport_socket") {
-        plan.change(Change::set(old.path_of("transport_socket"), socket.clone()));
+        edits.change(Change::set(old.path_of("transport_socket"), socket.clone()));
     }
     Ok(())
 }

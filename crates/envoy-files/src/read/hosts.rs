@@ -45,7 +45,7 @@ impl<'a> VirtualHosts<'a> {
 
     /// The virtual hosts that requests to `hosts` can take. If `hosts` is empty, all of them.
     /// Each comes with its position.
-    pub(super) fn for_hosts(self, hosts: &[Host]) -> Vec<(usize, Node<'a>)> {
+    pub(crate) fn for_hosts(self, hosts: &[Host]) -> Vec<(usize, Node<'a>)> {
         let mut chosen = Vec::new();
         for host in hosts {
             if let Host::Exact(name) = host {

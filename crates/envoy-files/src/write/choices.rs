@@ -1,28 +1,47 @@
-//! `latchkey envoy-config`: fills in the settings that the user's rules omit and that depend on
-//! Envoy: how the filter calls the upstream, the timeouts, and where the JWT payload is.
-//!
-//! The filter sends a guarded request upstream either straight to the route's cluster (*direct*),
-//! or through an *internal listener* of Envoy, which applies the route's settings.
+//! `envoy-config --for`: writes the planner's decisions into the user's rules: how the filter calls
+//! the upstream, the timeouts, and where the JWT payload is.
 
-pub(super) use crate::read::EXECUTE_CLUSTER;
-use crate::rules::new_wait_ms;
-use latchkey_core::config::Config;
+use latchkey_core::config::{ClientName, Config, Execute, Rule};
 use serde_json::{Value, json};
 
-/// What fits the routes of one rule. The default fits routes that are unknown.
-#[derive(Clone, Default)]
+use crate::planner::{Mode, RulePlan, Timeout};
+use crate::read::EXECUTE_CLUSTER;
+use crate::rules::{is_direct, new_wait_ms};
+
+/// The settings for one rule.
 pub(super) struct Choice {
-    /// Whether its routes change nothing, so that it needs no internal listener.
-    pub(super) is_direct: bool,
-    /// The timeout of its routes, if that is longer than the rule's.
-    pub(super) timeout_ms: Option<u64>,
+    mode: Mode,
+    /// The timeout of its routes, if the rule has to allow that much.
+    timeout_ms: Option<u64>,
     /// Where Envoy keeps the payload of a verified token.
-    pub(super) jwt_payload: Option<String>,
-    /// Whether its routes may need the client's own connection.
-    pub(super) is_attached: bool,
+    jwt_payload: Option<String>,
 }
 
-/// The filter's configuration in `text`, with a choice for each rule. What the user wrote stays.
+impl Choice {
+    /// The settings for a rule whose routes are unknown.
+    pub(super) fn assumed(rule: &Rule) -> Self {
+        Self { mode: Mode::written_in(rule), timeout_ms: None, jwt_payload: None }
+    }
+
+    pub(super) fn planned(plan: &RulePlan<'_>) -> Self {
+        let timeout_ms = match plan.timeout {
+            Timeout::Raised { timeout_ms } => Some(timeout_ms),
+            Timeout::Unchanged | Timeout::RouteHasNone { .. } => None,
+        };
+        Self { mode: plan.mode, timeout_ms, jwt_payload: common_payload(plan) }
+    }
+}
+
+/// The name of the token's payload, if the rule reads a claim and all its providers agree.
+fn common_payload(plan: &RulePlan<'_>) -> Option<String> {
+    let ClientName::JwtClaim { .. } = plan.rule.client.name else { return None };
+    let providers = plan.jwt_providers.iter();
+    let mut names = providers.filter_map(|(_, provider)| provider.text("payload_in_metadata"));
+    let first = names.next()?;
+    names.all(|name| name == first).then(|| first.to_owned())
+}
+
+/// The filter's configuration in `text`, with a choice for each rule.
 pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> String {
     // `config` was parsed from `text`, so `text` is valid JSON.
     let before: Value = serde_json::from_str(text).unwrap_or_default();
@@ -30,21 +49,9 @@ pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> S
     let written_rules = written.get_mut("rules").and_then(Value::as_array_mut);
     let rules = written_rules.into_iter().flatten().zip(&config.rules);
     for ((written_rule, rule), choice) in rules.zip(choices) {
-        let is_attached = choice.is_attached && written_rule.pointer("/execute/mode").is_none();
-        // `has_default_execute`: the user has not said how the filter calls the upstream.
-        if is_attached {
-            written_rule["execute"] = json!({ "mode": "attached" });
-        } else if rule.has_default_execute && choice.is_direct {
-            written_rule["execute"]["direct"] = json!(true);
-        } else if rule.has_default_execute {
-            written_rule["execute"]["cluster"] = json!(EXECUTE_CLUSTER);
-        }
-
-        if !is_attached
-            && choice.timeout_ms.is_some()
-            && written_rule.pointer("/execute/timeout_ms").is_none()
-        {
-            written_rule["execute"]["timeout_ms"] = json!(choice.timeout_ms);
+        write_mode(choice.mode, rule, written_rule);
+        if let Some(timeout_ms) = choice.timeout_ms {
+            written_rule["execute"]["timeout_ms"] = json!(timeout_ms);
         }
         // How long a duplicate waits for the first request has to fit the rule's timeout.
         if let Some(wait_ms) = new_wait_ms(rule, written_rule) {
@@ -55,6 +62,24 @@ pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> S
         }
     }
     if written == before { text.to_owned() } else { laid_out(&written, "") }
+}
+
+/// Writes `mode` into the rule's JSON, unless the user has written that mode.
+fn write_mode(mode: Mode, rule: &Rule, written: &mut Value) {
+    match mode {
+        Mode::Attached if rule.execute != Execute::Attached => {
+            written["execute"] = json!({ "mode": "attached" });
+        }
+        Mode::Direct if rule.has_default_execute => written["execute"]["direct"] = json!(true),
+        // The filter also calls directly if the rule names no mode.
+        Mode::InternalListener if is_direct(rule) => {
+            if let Some(execute) = written["execute"].as_object_mut() {
+                execute.retain(|field, _| field != "direct");
+            }
+            written["execute"]["cluster"] = json!(EXECUTE_CLUSTER);
+        }
+        Mode::Attached | Mode::Direct | Mode::InternalListener => {}
+    }
 }
 
 /// Prints `object` as JSON with one line for each field, and the same for each of its `rules`.

@@ -23,6 +23,7 @@ mod networks;
 mod observing;
 mod orders;
 mod output;
+mod planner;
 mod recorded;
 mod recorded_changes;
 mod refused_streams;

@@ -1,7 +1,7 @@
 //! What `latchkey check` says about a file that `--into` would refuse, or would have to update.
 //!
 //! `envoy-config --into` adds Latchkey to an Envoy file, and generates an *internal listener* with
-//! the user's routes, through which the filter calls upstreams. The functions here plan
+//! the user's routes, through which the filter calls upstreams. The functions here make
 //! such a run in memory, and write nothing. A `Guard` is a Latchkey filter in the file, and a
 //! *gain* is an improvement that another run would bring.
 
@@ -11,16 +11,17 @@ use latchkey_core::config::{Config, Execute, RuleMode};
 
 pub(super) use self::outdated::difference;
 use self::outdated::outdated;
+use super::file::FileEdits;
 use super::fit::{Wanted, fit};
 use super::obstacles::Obstacle;
-use super::plan::{Plan, Target};
-use super::reach::Reach;
 use super::request::{IntoError, IntoRequest};
-use super::{filters, inner, listeners, manager, obstacles};
+use super::target::Target;
+use super::{file, filters, inner, manager, obstacles};
 use crate::execution::first_listener_conditions;
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
+use crate::planner;
 use crate::read::{CARRIER_BEFORE, CARRIERS_BEFORE, Gateway, Guard, Inner, RULE, Route};
 use crate::rules::{execute_cluster, is_direct};
 use crate::source::{Kind, Source};
@@ -58,10 +59,10 @@ pub(crate) fn check<'a>(
         let Some(rules) = rules.cloned().or(embedded) else { continue };
         let Ok(config) = rules.config() else { continue };
         let is_after_switch = config.rules.iter().all(|rule| rule.mode == RuleMode::Observe);
-        let mut plan = Plan::default();
+        let mut refusals = Findings::default();
         let target = Target { gateway, manager: guard.manager, guard: Some(guard), rules, config };
-        check_existing(&target, &mut plan);
-        add_refusals(&plan.refusals, is_after_switch, found);
+        check_existing(&target, &mut refusals);
+        add_refusals(&refusals, is_after_switch, found);
     }
 
     // Errors come first, and `--into` would refuse most of them.
@@ -127,9 +128,9 @@ fn apply_command(source: &Source, rules: &Document) -> String {
 fn note_gains(source: &Source, found: &mut Findings) {
     let gateway = Gateway::new(&source.file().name, &source.yaml);
     let request = IntoRequest::for_same_listeners(None);
-    let Ok(plan) = listeners::plan(&gateway, source, &request, None) else { return };
-    if plan.refusals.all().is_empty() && !plan.gains.is_empty() {
-        let what = format!("this file would gain {}", Vec::from_iter(plan.gains).join(", and "));
+    let Ok(FileEdits { edits, .. }) = file::edit(&gateway, source, &request, None) else { return };
+    if !edits.gains.is_empty() {
+        let what = format!("this file would gain {}", Vec::from_iter(edits.gains).join(", and "));
         found.add(Lint::FileOutdated, gateway.place("", None), what, RUN_AGAIN);
     }
 }
@@ -147,11 +148,11 @@ fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings
     }
 }
 
-/// Adds to `plan` the obstacles for a filter that is already in the file, if its rules are
+/// Adds to `refusals` the obstacles for a filter that is already in the file, if its rules are
 /// *detached*: the filter sends their requests upstream itself.
-fn check_existing(target: &Target<'_>, plan: &mut Plan) {
-    check_stale_route(target, plan);
-    check_certificates(target, plan);
+fn check_existing(target: &Target<'_>, refusals: &mut Findings) {
+    check_stale_route(target, refusals);
+    check_certificates(target, refusals);
 
     // `--into` generates nothing for a setup by hand, or without a bootstrap.
     if manager::is_hand_written(target) || target.gateway.bootstrap.is_none() {
@@ -160,49 +161,54 @@ fn check_existing(target: &Target<'_>, plan: &mut Plan) {
 
     let mut name = None;
     for rule in target.config.rules.iter().filter(|rule| rule.execute != Execute::Attached) {
-        let reach = Reach::of(target, rule);
-        refuse_in_files(obstacles::of_reach(target, &reach), target, plan);
+        let reach = target.reach(rule);
+        refuse_in_files(obstacles::of_reach(target, &reach), target, refusals);
 
         let Some((cluster, _)) = execute_cluster(rule) else { continue };
         name.get_or_insert(cluster);
         if let Inner::Managers(inner) = target.gateway.inner(cluster)
             && inner.iter().any(|inner| inner.restores_context())
         {
-            refuse_in_files(obstacles::of_chance(&reach), target, plan);
+            refuse_in_files(obstacles::of_chance(&reach), target, refusals);
         }
     }
 
     if let Some(name) = name {
-        check_internal_listener(target, name, plan);
+        check_internal_listener(target, name, refusals);
     }
 }
 
-/// Adds a refusal to `plan` if the internal listener `name` no longer has the target's routes.
-fn check_internal_listener(target: &Target<'_>, name: &str, plan: &mut Plan) {
-    refuse_in_files(Vec::from_iter(inner::unseen_routes(target)), target, plan);
+/// Adds a refusal if the internal listener `name` no longer has the target's routes.
+fn check_internal_listener(target: &Target<'_>, name: &str, refusals: &mut Findings) {
+    refuse_in_files(Vec::from_iter(inner::unseen_routes(target)), target, refusals);
     let Some(path) = outdated(target, name) else { return };
 
     let what =
         format!("the listener `{name}` no longer follows the routes of {}", target.listener());
     let instead = if target.gateway.is_dump { RUN_AND_LOAD } else { RUN_AGAIN };
-    plan.refuse(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, instead);
+    refusals.add(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, instead);
 }
 
-/// Adds refusals to `plan`, unless the document is a dump. A control plane adds many fields that
+/// Adds refusals, unless the document is a dump. A control plane adds many fields that
 /// `--into` does not know, and they prove no fault.
-fn refuse_in_files(obstacles: Vec<Obstacle>, target: &Target<'_>, plan: &mut Plan) {
+fn refuse_in_files(obstacles: Vec<Obstacle>, target: &Target<'_>, refusals: &mut Findings) {
     if target.gateway.is_dump {
         return;
     }
     for obstacle in obstacles {
-        obstacle.refuse(target, plan);
+        obstacle.refuse(target, refusals);
     }
 }
 
-/// Adds a refusal to `plan` if a later route could let a client forge its certificate's name.
-fn check_certificates(target: &Target<'_>, plan: &mut Plan) {
-    let mut detached = target.config.rules.iter().filter(|rule| rule.execute != Execute::Attached);
-    let Some(rule) = detached.find(|rule| target.needs_client_connection(rule)) else { return };
+/// Adds a refusal if a later route could let a client forge its certificate's name.
+fn check_certificates(target: &Target<'_>, refusals: &mut Findings) {
+    if !target.scope().may_get_certificate_routes() {
+        return;
+    }
+    let written = target.rules.json();
+    let mut rules = target.config.rules.iter().enumerate();
+    let undecided = rules.find(|(index, _)| planner::may_attach(&written["rules"][*index]));
+    let Some((_, rule)) = undecided else { return };
 
     let what = format!(
         "if a later route sets a header from the client's certificate, the rule `{}` sends the \
@@ -215,12 +221,12 @@ fn check_certificates(target: &Target<'_>, plan: &mut Plan) {
         obstacles::ATTACHED
     );
     let place = target.place(&target.manager.chain.path_of("transport_socket"));
-    plan.refuse(Lint::ExecutionDiffers, place, &what, &instead);
+    refusals.add(Lint::ExecutionDiffers, place, &what, &instead);
 }
 
-/// Adds a refusal to `plan` if a filter may make Envoy choose another route than the one that
+/// Adds a refusal if a filter may make Envoy choose another route than the one that
 /// Latchkey reads.
-fn check_stale_route(target: &Target<'_>, plan: &mut Plan) {
+fn check_stale_route(target: &Target<'_>, refusals: &mut Findings) {
     let manager = target.manager;
     let Some(guard) = target.guard else { return };
     // Only the last filter before Latchkey and its carrier matters. After an earlier filter has
@@ -242,7 +248,7 @@ fn check_stale_route(target: &Target<'_>, plan: &mut Plan) {
             "`{}` can change the route, and Latchkey would still use the earlier one",
             last.name()
         );
-        plan.refuse(Lint::ExecutionDiffers, target.place(last.node.path()), &what, RUN_AGAIN);
+        refusals.add(Lint::ExecutionDiffers, target.place(last.node.path()), &what, RUN_AGAIN);
     }
 }
 

@@ -5,7 +5,7 @@ use latchkey_core::config::{Execute, ExecuteTo, Rule};
 use serde_json::Value;
 
 use crate::into::inner;
-use crate::into::plan::Target;
+use crate::into::target::Target;
 use crate::node::Node;
 use crate::read::Inner;
 

@@ -1,4 +1,4 @@
-//! Runs `envoy-config --into`: applies the planned edits to the user's files, and runs
+//! Runs `envoy-config --into`: applies the edits to the user's files, and runs
 //! `latchkey check` on the result.
 
 mod reloading;
@@ -8,7 +8,7 @@ mod sharing;
 use self::reloading::can_reload;
 pub use self::remove::remove;
 use self::sharing::{note_second_table, share_routes};
-use super::listeners;
+use super::file::{self, FileEdits};
 use super::request::{Fitted, IntoError, IntoRequest};
 use super::rules::inherited::note_inherited;
 use crate::coverage::differences;
@@ -70,7 +70,7 @@ fn identity(finding: &Finding) -> (Severity, &str, &str) {
     (finding.severity(), &finding.what, &finding.place.path)
 }
 
-/// Plans the request for `source`, applies the plan in memory, and checks the result. Returns what
+/// Finds the edits for the request in `source`, applies them in memory, and checks the result. Returns what
 /// to tell the user, and the new files.
 ///
 /// `old` is what the user has passed. `source` is the same, except after `--remove --listener`,
@@ -102,21 +102,23 @@ fn fit_with(
     wanted: Wanted,
     listening_max: Option<u64>,
 ) -> Result<(Fitted, Source), IntoError> {
-    // Forget the unreadable values so far. Only a value that this plan needs may stop it.
+    // Forget the unreadable values so far. Only a value that these edits need may stop it.
     source.yaml.unreadable.take();
     let gateway = Gateway::new(&source.file().name, &source.yaml);
-    let plan = listeners::plan(&gateway, source, request, listening_max);
+    let result = file::edit(&gateway, source, request, listening_max);
     gateway.ensure_readable()?;
-    let plan = plan?;
+    let FileEdits {
+        edits,
+        rules,
+        wasm_file,
+        internal_listeners,
+        warnings,
+        lacks_routes,
+        other_way_out,
+    } = result?;
 
-    let (rules, filter) = match plan.first_filter {
-        Some(first) if plan.refusals.all().is_empty() => first,
-        Some(_) | None => return Err(IntoError::Refused(Box::new(plan.refusals))),
-    };
-
-    let names: Vec<String> = plan.inner.iter().map(|listener| listener.name.clone()).collect();
     let gathered = source.gathered()?;
-    let new = share_routes(gathered.changed(&plan.changes)?, &names)?;
+    let new = share_routes(gathered.changed(&edits.changes)?, &internal_listeners)?;
     let new = removal::with_record(&old.gathered()?, new)?;
     let mut findings = check_result(&gathered, &new, wanted)?;
     let dropped = take_dropped(&mut findings, request);
@@ -127,20 +129,20 @@ fn fit_with(
         findings.all().iter().filter(|finding| finding.lint.severity() == Severity::Error)
     {
         let place = place_before(&gateway, request, &finding.place);
-        let way_out = if has_lost_rule(finding) { STOP_GUARDING } else { plan.other_way_out };
+        let way_out = if has_lost_rule(finding) { STOP_GUARDING } else { other_way_out };
         refusals.add(finding.lint, place, &finding.what, format!("{}{way_out}", finding.instead));
     }
     if !refusals.all().is_empty() {
         return Err(IntoError::Refused(Box::new(refusals)));
     }
 
-    let mut reasons = plan.reasons;
-    reasons.extend(note_second_table(&new, &names));
-    if !plan.adjusted.is_empty() {
-        reasons.push(format!("Also set: `{}`.", Vec::from_iter(plan.adjusted).join("`, `")));
+    let mut reasons = edits.reasons;
+    reasons.extend(note_second_table(&new, &internal_listeners));
+    if !edits.adjusted.is_empty() {
+        reasons.push(format!("Also set: `{}`.", Vec::from_iter(edits.adjusted).join("`, `")));
     }
-    if !plan.limits.is_empty() {
-        reasons.push(format!("Changed limits: {}.", Vec::from_iter(plan.limits).join(", ")));
+    if !edits.limits.is_empty() {
+        reasons.push(format!("Changed limits: {}.", Vec::from_iter(edits.limits).join(", ")));
     }
     if new.is_in_config_map() && gateway.guards().is_empty() {
         let reason = "The pod also needs the filter and the secrets: docs/kubernetes.md";
@@ -154,13 +156,13 @@ fn fit_with(
         resources: new.files[1..].to_vec(),
         reasons,
         rules,
-        filter,
+        filter: wasm_file,
         findings,
         unchanged_findings: 0,
         dropped,
-        warnings: Vec::from_iter(plan.warnings),
+        warnings: Vec::from_iter(warnings),
         can_reload: can_reload(source, &new),
-        lacks_routes: plan.lacks_routes,
+        lacks_routes,
     };
     Ok((fitted, new))
 }

@@ -1,5 +1,5 @@
-//! `envoy-config --into`: gives each planned internal listener the final routes of its client's
-//! listener. The plan cannot do that, because it also edits those routes.
+//! `envoy-config --into`: gives each generated internal listener the final routes of its client's
+//! listener. The other edits come first, because they also change those routes.
 
 use crate::input::InputError;
 use crate::into::rules::execute_clusters;

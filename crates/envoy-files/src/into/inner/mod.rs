@@ -13,16 +13,13 @@ use serde_json::{Value, json};
 
 pub(super) use self::names::{name, short_digest};
 use super::obstacles::Obstacle;
-use super::plan::Target;
-use super::reach::Reach;
+use super::target::Target;
 use crate::input::InputError;
 use crate::node::Node;
+use crate::planner::{ROUTER_SETTINGS, Reach};
 pub(super) use crate::read::is_generated;
 use crate::read::{Manager, Route, http_options};
 use crate::write::parts;
-
-/// Settings of the user's connection manager that its router follows.
-const MANAGER: [&str; 2] = ["scheme_header_transformation", "tracing"];
 
 /// Settings of the user's router that would act on the headers of the filter's own call.
 const NOT_FOR_CALLS: [&str; 2] = ["respect_expected_rq_timeout", "strict_check_headers"];
@@ -41,22 +38,26 @@ pub(super) const GAIN: &str = "guarded requests that follow your routes and your
 const COOKIES: usize = 64;
 
 /// A generated listener, and what it needs elsewhere in the file.
-pub(super) struct Listener {
+pub(super) struct InternalListener {
     /// Its name, and that of its cluster.
     pub(super) name: String,
     pub(super) value: Value,
     pub(super) cluster: Value,
+    /// The path of the table of routes that it repeats. `None` if routes come by RDS.
+    pub(super) table: Option<String>,
+    /// The path of the list in a file for discovery that has the client's listener. `None` if that
+    /// listener is in the bootstrap.
+    pub(super) discovered_in: Option<String>,
 }
 
-impl Listener {
+impl InternalListener {
     /// Generates the listener `name` for the rules with these routes.
     pub(super) fn generate(
         target: &Target<'_>,
         name: &str,
         reaches: &[&Reach<'_>],
     ) -> Result<Self, InputError> {
-        // The check of the result refuses a guarded route that reads a client's certificate.
-        let ignores_certificates = target.manager.asks_for_certificates();
+        let ignores_certificates = target.scope().has_clients_with_certificates();
         let is_for_file = true;
         let mut value = parts::shared_listener(name, ignores_certificates, is_for_file)?;
         value["name"] = name.into();
@@ -84,7 +85,8 @@ impl Listener {
             reconnect_for_each_call(&mut cluster);
         }
 
-        Ok(Self { name: name.to_owned(), value, cluster })
+        let discovered_in = target.discovered_in().map(str::to_owned);
+        Ok(Self { name: name.to_owned(), value, cluster, table: target.table(), discovered_in })
     }
 }
 
@@ -169,7 +171,7 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
     // The client's listener has already made a request id, if the user wants one.
     manager["generate_request_id"] = false.into();
 
-    for field in MANAGER {
+    for field in ROUTER_SETTINGS {
         if let Some(setting) = outer.get(field) {
             manager[field] = setting.value().clone();
         }

@@ -3,36 +3,32 @@
 use latchkey_core::hex;
 use sha2::{Digest as _, Sha256};
 
-use crate::into::plan::{Plan, Target};
 use crate::into::rules;
+use crate::into::target::Target;
 use crate::node::Node;
 use crate::read::{EXECUTE_CLUSTER, Manager, is_generated};
 
-/// The name for a manager's internal listener. `kept` has the names that other, unchanged Latchkey
-/// filters use.
+/// The name for a manager's internal listener. `used` has the names of the other Latchkey filters'
+/// listeners.
 ///
 /// Under LDS, an open connection keeps its old filter, which calls the newest listener with that
 /// name. So the name must never pass to another listener or filter chain, and follows from them
 /// alone. Static listeners change only with a restart, so they can keep any name.
-pub(in crate::into) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String {
+pub(in crate::into) fn name(target: &Target<'_>, used: &[&str]) -> String {
     let derived = format!("{EXECUTE_CLUSTER}_{}", short_digest(&identity(target.manager)));
     if target.discovered_in().is_some() {
         return derived;
     }
 
     let gateway = target.gateway;
-    let is_planned = |name: &str| {
-        kept.iter().any(|other| other == name)
-            || plan.inner.iter().any(|listener| listener.name == name)
-    };
     let mut own = target.guard.into_iter().flat_map(rules::execute_clusters);
-    if let Some(name) =
-        own.find(|name| !is_planned(name) && gateway.cluster(name).is_some_and(is_generated))
-    {
+    if let Some(name) = own.find(|name| {
+        !used.contains(&name.as_str()) && gateway.cluster(name).is_some_and(is_generated)
+    }) {
         return name;
     }
 
-    let is_taken = is_planned(EXECUTE_CLUSTER)
+    let is_taken = used.contains(&EXECUTE_CLUSTER)
         || gateway.cluster(EXECUTE_CLUSTER).is_some()
         || gateway.listeners().iter().any(|other| other.text("name") == Some(EXECUTE_CLUSTER));
     if is_taken { derived } else { EXECUTE_CLUSTER.to_owned() }

@@ -8,8 +8,9 @@ use serde_json::json;
 
 use crate::checks::{EARLY, removal_of};
 use crate::edit::Change;
-use crate::into::plan::{Plan, Target};
-use crate::into::reach::Reach;
+use crate::into::edits::Edits;
+use crate::into::target::Target;
+use crate::planner::Reach;
 use crate::read::{DRAW, draws_cluster};
 
 const REMOVED: &str = "route_config.request_headers_to_remove";
@@ -17,28 +18,26 @@ const REMOVED: &str = "route_config.request_headers_to_remove";
 /// The microseconds at which a request begins are as even as a random number.
 const NUMBER: &str = "%START_TIME(%s%6f)%";
 
-/// `reach` has the routes of a rule that calls the internal listener.
-pub(in crate::into) fn plan(target: &Target<'_>, reach: &Reach<'_>, plan: &mut Plan) {
+/// `reaches` has the routes of the rules that call the internal listener.
+pub(in crate::into) fn edit(target: &Target<'_>, reaches: &[&Reach<'_>], edits: &mut Edits) {
     let manager = &target.manager.node;
     if manager.get("access_log").is_none() || manager.get("route_config").is_none() {
         return;
     }
 
-    let all = reach.routes.iter().filter_map(|route| route.node.at("route.weighted_clusters"));
+    let routes = reaches.iter().flat_map(|reach| &reach.routes);
+    let all = routes.filter_map(|route| route.node.at("route.weighted_clusters"));
     let random: Vec<_> = all.filter(draws_cluster).collect();
     if random.is_empty() {
         return;
     }
     for weights in random {
-        plan.change(Change::set(weights.path_of("header_name"), DRAW));
+        edits.change(Change::set(weights.path_of("header_name"), DRAW));
     }
-    plan.adjusted.insert("weighted_clusters.header_name");
+    edits.adjusted.insert("weighted_clusters.header_name");
 
-    if !plan.drawing_managers.insert(manager.path().to_owned()) {
-        return;
-    }
     if !manager.texts(REMOVED).contains(&DRAW) {
-        plan.change(Change::append(manager.path_of(REMOVED), DRAW.into()));
+        edits.change(Change::append(manager.path_of(REMOVED), DRAW.into()));
     }
     if manager.items(EARLY).iter().all(|extension| extension.text("name") != Some(DRAW)) {
         let header = json!({ "key": DRAW, "value": NUMBER });
@@ -48,6 +47,6 @@ pub(in crate::into) fn plan(target: &Target<'_>, reach: &Reach<'_>, plan: &mut P
         extension["typed_config"]["mutations"] = json!([{ "append": append }]);
 
         let comment = "Latchkey added this, so that your log names the weighted cluster that runs.";
-        plan.change(Change::append(manager.path_of(EARLY), extension).with_comment(comment));
+        edits.change(Change::append(manager.path_of(EARLY), extension).with_comment(comment));
     }
 }

@@ -12,7 +12,8 @@ pub use self::folder::{Split, folder_of, split};
 use super::findings::difference;
 use super::fit::{Wanted, check_result, place_before};
 use super::request::{IntoError, IntoRequest};
-use super::{filter, listeners, rules};
+use super::target::Target;
+use super::{file, filter, listeners, rules};
 use crate::change::drops_protection;
 use crate::edit::Change;
 use crate::finding::{Finding, Findings};
@@ -106,8 +107,13 @@ impl Installed {
     #[must_use]
     pub fn unguarded_listeners(&self) -> Vec<String> {
         let gateway = Gateway::new(&self.source.file().name, &self.source.yaml);
-        let plan = listeners::plan(&gateway, &self.source, &live_request(None), None);
-        plan.map(|plan| plan.unguarded_listeners).unwrap_or_default()
+        let guards = gateway.guards();
+        let selection = listeners::select(&gateway, &guards, &self.source, &live_request(None));
+        let unguarded = selection.map(|selection| selection.unguarded).unwrap_or_default();
+
+        let mut names: Vec<String> = unguarded.iter().map(Target::listener).collect();
+        names.dedup();
+        names
     }
 
     /// Checks `rules` against the installed ones. `despite` has the findings that the user accepts.
@@ -125,7 +131,7 @@ impl Installed {
         let mut by_file = BTreeMap::new();
         for guard in Gateway::new(&old.file().name, &planned.yaml).guards() {
             let configuration = guard.plugin.value()["configuration"].clone();
-            // The plan has moved no filter, so the paths are the same in all these sources.
+            // The edits have moved no filter, so the paths are the same in all these sources.
             changes.push(Change::set(guard.plugin.path_of("configuration"), configuration.clone()));
             let stub = self.source.stubs.iter().find(|stub| stub.at == guard.filter().node.path());
             let shared =
@@ -188,11 +194,8 @@ impl Installed {
         request: &IntoRequest,
     ) -> Result<(Source, Vec<String>), IntoError> {
         let gateway = Gateway::new(&self.source.file().name, &self.source.yaml);
-        let plan = listeners::plan(&gateway, &self.source, request, None)?;
-        if !plan.refusals.all().is_empty() {
-            return Err(IntoError::Refused(Box::new(plan.refusals)));
-        }
-        Ok((old.changed(&plan.changes)?, plan.reasons))
+        let edits = file::edit(&gateway, &self.source, request, None)?.edits;
+        Ok((old.changed(&edits.changes)?, edits.reasons))
     }
 
     /// Fails if the new rules make `--into` change anything but the rules.

@@ -8,21 +8,22 @@ use serde_json::Value;
 
 use super::paths_of;
 use crate::input::{Document, InputError};
-use crate::into::plan::{Plan, Target};
+use crate::into::edits::Edits;
+use crate::into::target::Target;
 use crate::read::Guard;
 
 /// Compares the target's filter, if it has one, with the final `rules`.
 pub(in crate::into) fn explain(
     target: &Target<'_>,
     rules: &Document,
-    plan: &mut Plan,
+    edits: &mut Edits,
 ) -> Result<(), InputError> {
     let mut old_rules =
         target.guard.and_then(Guard::config).map(|config| config.rules).unwrap_or_default();
     let old_json = target.guard.and_then(|guard| guard.filter().our_rules()).unwrap_or_default();
     let new_json = rules.json();
     if !old_rules.is_empty() {
-        changed_fields("", "", &old_json, &new_json, plan);
+        changed_fields("", "", &old_json, &new_json, edits);
     }
 
     let new_rules = rules.config()?.rules;
@@ -36,23 +37,23 @@ pub(in crate::into) fn explain(
                 "",
                 &old_json["rules"][old_index],
                 &new_json["rules"][index],
-                plan,
+                edits,
             );
         } else {
             let methods = rule.matches.methods.join(" and ");
-            plan.explain(format!("The rule `{name}` guards {methods} to {}.", paths_of(rule)));
+            edits.explain(format!("The rule `{name}` guards {methods} to {}.", paths_of(rule)));
             if rule.matches.has_keyed_methods {
-                plan.explain(format!("`{name}` guards a PUT or DELETE there if that has a key."));
+                edits.explain(format!("`{name}` guards a PUT or DELETE there if that has a key."));
             }
         }
         if old_index.is_none_or(|old_index| demands(&old_rules[old_index]) != demands(rule)) {
-            plan.explain(demands(rule));
+            edits.explain(demands(rule));
         }
     }
 
     old_rules.retain(|old| new_rules.iter().all(|new| new.name != old.name));
     for old in &old_rules {
-        plan.explain(format!("The rule `{}` for {} is removed.", old.name, paths_of(old)));
+        edits.explain(format!("The rule `{}` for {} is removed.", old.name, paths_of(old)));
     }
     Ok(())
 }
@@ -77,16 +78,16 @@ fn demands(rule: &Rule) -> String {
 
 /// A sentence for each field below `path` that differs, apart from the list of rules. `owner`
 /// begins each sentence, and is empty for the fields outside of rules.
-fn changed_fields(owner: &str, path: &str, old: &Value, new: &Value, plan: &mut Plan) {
+fn changed_fields(owner: &str, path: &str, old: &Value, new: &Value, edits: &mut Edits) {
     let field = path.trim_start_matches('.');
     match (old, new) {
         _ if old == new || field == "rules" => {}
         (Value::Object(before), Value::Object(after)) => {
             for name in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
-                changed_fields(owner, &format!("{path}.{name}"), &old[name], &new[name], plan);
+                changed_fields(owner, &format!("{path}.{name}"), &old[name], &new[name], edits);
             }
         }
-        (_, Value::Null) => plan.explain(format!("{owner}`{field}` is no longer {old}.")),
-        _ => plan.explain(format!("{owner}`{field}` is now {new}.")),
+        (_, Value::Null) => edits.explain(format!("{owner}`{field}` is no longer {old}.")),
+        _ => edits.explain(format!("{owner}`{field}` is now {new}.")),
     }
 }

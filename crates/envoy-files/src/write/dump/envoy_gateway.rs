@@ -11,12 +11,13 @@
 use std::collections::BTreeSet;
 
 use super::MissingPart;
-use super::mode::{direct_clusters, is_patched};
+use super::patches::{direct_clusters, is_patched};
 use super::question::Question;
-use super::scope::{Scope, check_reached, guarded_routes, is_ours};
+use super::scope::{check_reached, guarded_routes, is_ours, listeners};
 use crate::input::{Document, InputError};
 use crate::node::Node;
-use crate::read::{Filter, Gateway, Inner, Route, http_options};
+use crate::planner::{FilterRoutes, Scope};
+use crate::read::{ControlPlane, Filter, Gateway, Inner, Route, http_options};
 use crate::rules::calls_service;
 use crate::write::platform::{Platform, RouteName, Target};
 use crate::write::site::{Backends, Enabled, Policies, Routes, Site, earlier_filters};
@@ -63,7 +64,7 @@ pub(super) fn read<'a>(
 
     add_enabled_routes(&scope, &filtered, &mut policies);
 
-    let listeners = scope.listeners(|manager| manager.listener_name().to_owned());
+    let listeners = listeners(&scope, |manager| manager.listener_name().to_owned());
     let assumed = Site::assumed(Platform::EnvoyGateway, target(question, &scope)?, &[]);
     Ok((scope, Site { is_read: true, listeners, policies, ..assumed }))
 }
@@ -71,7 +72,7 @@ pub(super) fn read<'a>(
 /// Records where each Latchkey filter is enabled: the new one on the `filtered` routes, and the
 /// running ones on theirs.
 fn add_enabled_routes(scope: &Scope<'_>, filtered: &BTreeSet<RouteName>, policies: &mut Policies) {
-    for route in scope.enabled.iter().flatten() {
+    for route in scope.enabled_routes().into_iter().flatten() {
         let (Some(name), Some(routes)) = (name_of(route), route.config.text("name")) else {
             continue;
         };
@@ -121,7 +122,9 @@ fn scope<'a>(
             enabled.extend(routes);
         }
     }
-    Ok((Scope { gateway, managers, enabled: Some(enabled) }, names))
+    let filter_routes = FilterRoutes::Enabled(enabled);
+    let control_plane = Some(ControlPlane::EnvoyGateway);
+    Ok((Scope { gateway, managers, filter_routes, control_plane }, names))
 }
 
 /// Reads a name such as `httproute/default/payments/rule/0/match/0/www_example_com`.
@@ -217,7 +220,7 @@ fn target(question: &Question<'_>, scope: &Scope<'_>) -> Result<Target, InputErr
 
 /// Our settings for the services' clusters, except those that the user has made.
 fn backends(scope: &Scope<'_>, names: &BTreeSet<RouteName>) -> Backends {
-    let cluster_names = scope.enabled.iter().flatten().flat_map(Route::clusters);
+    let cluster_names = scope.enabled_routes().into_iter().flatten().flat_map(Route::clusters);
     let clusters: Vec<_> = cluster_names.filter_map(|name| scope.gateway.cluster(name)).collect();
 
     let field = "common_http_protocol_options.idle_timeout";
@@ -286,7 +289,7 @@ fn dropped_namespaces(scope: &Scope<'_>) -> BTreeSet<String> {
     let policies = scope.gateway.guards().into_iter().filter_map(|guard| policy_of(guard.filter()));
     let mut namespaces: BTreeSet<_> =
         policies.filter_map(|policy| Some(policy.strip_suffix("/latchkey")?.to_owned())).collect();
-    for route in scope.enabled.iter().flatten().filter_map(name_of) {
+    for route in scope.enabled_routes().into_iter().flatten().filter_map(name_of) {
         namespaces.remove(&route.namespace);
     }
     namespaces

@@ -11,15 +11,16 @@
 use latchkey_core::config::Config;
 
 use super::MissingPart;
-use super::mode::is_patched;
+use super::patches::is_patched;
 use super::question::Question;
-use super::scope::{Scope, check_reached, guarded_routes};
+use super::scope::{check_reached, guarded_routes, internal_listener, listeners};
 use crate::checks::running::HIDDEN_SERVER;
 use crate::input::{Document, InputError};
 use crate::node::Node;
+use crate::planner::{FilterRoutes, Scope};
 use crate::read::{
-    Gateway, HTTP_2, Inner, Manager, NOT_INTERNAL, RULE, SIDECAR_LISTENER, TOKEN, http_options,
-    protocol,
+    ControlPlane, Gateway, HTTP_2, Inner, Manager, NOT_INTERNAL, RULE, SIDECAR_LISTENER, TOKEN,
+    http_options, protocol,
 };
 use crate::rules::calls_service;
 use crate::write::platform::{Platform, Stage, Target};
@@ -62,10 +63,11 @@ pub(super) fn read<'a>(
     }
     managers.retain(|manager| ports.contains(&port_of(manager)));
 
-    let scope = Scope { gateway, managers, enabled: None };
+    let control_plane = Some(ControlPlane::Istio);
+    let scope = Scope { gateway, managers, filter_routes: FilterRoutes::All, control_plane };
     check_reached(question, &scope)?;
     let (platform, target) = target(question, gateway)?;
-    let listeners = scope.listeners(port_of);
+    let listeners = listeners(&scope, port_of);
     Ok((scope, Site { is_read: true, listeners, ..Site::assumed(platform, target, &[]) }))
 }
 
@@ -150,7 +152,7 @@ pub(super) fn finish(
     // Earlier manifests had the internal listener in stage 2. It has to stay there, because Envoy
     // rejects a listener that comes twice.
     let is_in_second_stage =
-        scope.internal_listener().is_some_and(|manager| manager.listener.at(STAGE).is_none());
+        internal_listener(scope).is_some_and(|manager| manager.listener.at(STAGE).is_none());
     site.mesh.listener_stage = if is_in_second_stage { 2 } else { 1 };
     site.mesh.filter_name = filter_name(scope, site, &config);
     let mut routes =
@@ -213,7 +215,7 @@ fn service_cluster<'g, 'a>(gateway: &'g Gateway<'a>, site: &Site) -> Option<&'g 
 /// Whether the existing internal listener has a route to another cluster than `service`.
 fn listener_leads_elsewhere(scope: &Scope<'_>, service: &Node<'_>) -> bool {
     let Some(name) = service.text("name") else { return false };
-    let Some(manager) = scope.internal_listener() else { return false };
+    let Some(manager) = internal_listener(scope) else { return false };
     let routes = scope.gateway.all_routes(manager).unwrap_or_default();
     routes.iter().flat_map(|route| route.clusters()).any(|other| other != name)
 }

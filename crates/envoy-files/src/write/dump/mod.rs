@@ -2,10 +2,10 @@
 //! Envoy's `/config_dump`. Users apply them in two stages: stage 1 prepares Envoy, and stage 2
 //! switches the filter on.
 //!
-//! `envoy_gateway` and `istio` find the names, and `mode` lists the ways in which the filter can
-//! call the upstream (*execute*): directly, or through an internal listener of Envoy.
-//! `preview` puts Latchkey into a copy of the dump, and the first way that
-//! `latchkey check` accepts there is chosen.
+//! `envoy_gateway` and `istio` find the names, and where the filter will run. `mode` asks the planner
+//! how the rules call the upstream (*execute*), with up to two defaults for rules that name no mode.
+//! `preview` puts Latchkey into a copy of the dump, and the first result that `latchkey check`
+//! accepts there is chosen.
 //!
 //! The dump may already have Latchkey. The result must then be the same as before, because the user
 //! applies it over the earlier one. If the rules have changed, stage 1 keeps what the running
@@ -14,6 +14,7 @@
 mod envoy_gateway;
 mod istio;
 mod mode;
+mod patches;
 mod preview;
 mod question;
 mod scope;
@@ -21,14 +22,14 @@ mod shared_routes;
 
 use std::collections::BTreeSet;
 
-use self::mode::Way;
+use self::mode::DefaultMode;
 use self::preview::Preview;
 pub(super) use self::question::Question;
-use self::scope::Scope;
 use super::platform::{Platform, Stage};
 use super::site::{Running, Site};
 use super::surroundings::first_execute_cluster;
-use crate::checks::{headers_to_remove, is_removed_early, is_written_by_filter};
+use crate::checks::is_removed_early;
+use crate::planner::{Scope, forgeable_headers};
 use crate::read::Gateway;
 use crate::rules::{execute_cluster, is_direct};
 use crate::{Document, Findings, InputError};
@@ -37,7 +38,7 @@ use crate::{Document, Findings, InputError};
 const STARTS_V8_ANY_TIME: u64 = 38;
 
 /// What to print.
-pub(super) struct Plan {
+pub(super) struct Installation {
     pub(super) site: Site,
     /// The filter's configuration, with what the rules left to the gateway.
     pub(super) rules: Document,
@@ -69,8 +70,8 @@ impl Trial {
 }
 
 /// Reads the dump, chooses a safe way to execute the rules, and returns what to print. If no way is
-/// safe, the plan has `refusals`.
-pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
+/// safe, the result has `refusals`.
+pub(super) fn read(question: &Question<'_>) -> Result<Installation, InputError> {
     let yaml = question.dump.yaml()?;
     let gateway = Gateway::new(&question.dump.name, &yaml);
     if !gateway.is_dump || gateway.may_have_more() {
@@ -89,21 +90,22 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     site.running = running(&gateway);
     site.removed_headers = removed_headers(question, &scope);
 
-    let [best, other] = mode::ways(question, &scope, &site.running);
-    let mut try_way = |way: Way| {
-        let rules = question.rules_with(&way.choices);
+    let [best, other] = mode::defaults(&site.running);
+    let mut try_default = |default: DefaultMode| {
+        let plans = mode::plan(question, &scope, default);
+        let rules = question.rules_with(&plans);
         let has_listener = first_execute_cluster(&rules.config()?).is_some();
         if has_listener && question.platform != Platform::IstioSidecar {
             shared_routes::choose(question, &scope, &mut site)?;
         }
         let preview = preview::judge(question, &scope, &yaml.value, &site, &rules)?;
-        Ok::<_, InputError>(Trial { notes: way.notes, rules, preview })
+        Ok::<_, InputError>(Trial { notes: mode::notes(&plans, default), rules, preview })
     };
 
     // If neither way is safe, the user learns why the better one is not.
-    let mut trial = try_way(best);
+    let mut trial = try_default(best);
     if !trial.as_ref().is_ok_and(Trial::is_safe)
-        && let Ok(second) = try_way(other)
+        && let Ok(second) = try_default(other)
         && second.is_safe()
     {
         trial = Ok(second);
@@ -113,32 +115,27 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     let Preview { refusals, warnings, differences } = preview;
     if !refusals.all().is_empty() {
         let notes = vec!["printed nothing, because requests would not be safe".to_owned()];
-        return Ok(Plan { site, rules, refusals, warnings, notes });
+        return Ok(Installation { site, rules, refusals, warnings, notes });
     }
 
     if question.stage != Some(Stage::Prepare) {
         notes.extend(differences);
     }
     finish(question, &scope, &rules, &mut site, &mut notes)?;
-    Ok(Plan { site, rules, refusals, warnings, notes })
+    Ok(Installation { site, rules, refusals, warnings, notes })
 }
 
 /// The headers that callers must not send, under the new rules or those of the running filter.
 fn removed_headers(question: &Question<'_>, scope: &Scope<'_>) -> BTreeSet<String> {
     let running = scope.gateway.running_configs();
-    let old_rules = || running.iter().flat_map(|config| &config.rules);
+    let old_rules = running.iter().flat_map(|config| &config.rules);
+    let has_proxy = |header: &str| question.headers_set_by.contains_key(header);
+    let is_removed_now =
+        |header: &&str| scope.managers.iter().any(|manager| is_removed_early(manager, header));
 
-    let mut headers = BTreeSet::new();
-    for manager in &scope.managers {
-        for rule in &question.config.rules {
-            headers.extend(headers_to_remove(&manager.filters, rule));
-        }
-        let still_read = old_rules().flat_map(|rule| headers_to_remove(&manager.filters, rule));
-        headers.extend(still_read.filter(|header| is_removed_early(manager, header)));
-    }
-    let has_writer =
-        |header: &str| scope.managers.iter().any(|it| is_written_by_filter(&it.filters, header));
-    headers.retain(|header| !question.headers_set_by.contains_key(*header) || has_writer(header));
+    let mut headers = forgeable_headers(scope, &question.config.rules, has_proxy);
+    let still_read = forgeable_headers(scope, old_rules, has_proxy);
+    headers.extend(still_read.into_iter().filter(is_removed_now));
     headers.into_iter().map(str::to_owned).collect()
 }
 

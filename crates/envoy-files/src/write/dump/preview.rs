@@ -4,15 +4,15 @@
 use serde_json::{Value, json};
 
 use super::question::Question;
-use super::scope::{Scope, is_ours};
+use super::scope::{internal_listener, is_ours};
 use crate::checks::{EARLY, removal_of, removed_by_us};
 use crate::coverage::differences;
 use crate::finding::{Finding, Findings};
 use crate::input::{Document, InputError};
 use crate::lint::{Lint, Severity};
 use crate::node::Node;
-use crate::read::{Filter, Gateway, Manager};
-use crate::write::choices::EXECUTE_CLUSTER;
+use crate::planner::Scope;
+use crate::read::{EXECUTE_CLUSTER, Filter, Gateway, Manager};
 use crate::write::parts;
 use crate::write::platform::Platform;
 use crate::write::site::Site;
@@ -124,7 +124,7 @@ fn add_filters(
     rules: &Document,
     carries_context: bool,
 ) -> Result<(), InputError> {
-    let mut ours = vec![filter(rules, scope.enabled.is_some())];
+    let mut ours = vec![filter(rules, scope.enabled_routes().is_some())];
     if carries_context {
         let [save, remove] = parts::context_filters()?;
         ours.insert(0, save);
@@ -137,14 +137,14 @@ fn add_filters(
         let value = |filter: &Filter<'_>| filter.node.value().clone();
         let mut filters: Vec<Value> =
             manager.filters.iter().filter(|filter| !is_ours(filter)).map(value).collect();
-        if scope.managers.iter().any(|other| std::ptr::eq(*other, manager)) {
+        if scope.managers.iter().any(|other| other.node.path() == manager.node.path()) {
             let router = filters.pop();
             filters.extend(ours.iter().cloned().chain(router));
         }
         change(copy, &list, |value| *value = filters.into());
     }
 
-    for route in scope.enabled.iter().flatten() {
+    for route in scope.enabled_routes().into_iter().flatten() {
         let enabled = json!({ "@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig" });
         match route
             .node
@@ -196,7 +196,7 @@ fn add_listener(
     let mut cluster = parts::execute_cluster(EXECUTE_CLUSTER)?;
     cluster["name"] = cluster_name.into();
 
-    match scope.internal_listener() {
+    match internal_listener(scope) {
         Some(old) => change(copy, &old.listener, |value| *value = listener),
         None => {
             append(copy, "ListenersConfigDump", "static_listeners", json!({ "listener": listener }))

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use latchkey_core::config::Config;
 
 use crate::input::{Document, InputError};
+use crate::planner::RulePlan;
 use crate::write::choices::{Choice, with_choices};
 use crate::write::platform::{Platform, Stage, Target};
 
@@ -49,9 +50,10 @@ impl Question<'_> {
         })
     }
 
-    /// The user's rules, with the settings that they omit filled in from one choice for each rule.
-    pub(super) fn rules_with(&self, choices: &[Choice]) -> Document {
-        let text = with_choices(&self.rules.text, self.config, choices);
+    /// The user's rules, as these `plans` change them.
+    pub(super) fn rules_with(&self, plans: &[RulePlan<'_>]) -> Document {
+        let choices: Vec<Choice> = plans.iter().map(Choice::planned).collect();
+        let text = with_choices(&self.rules.text, self.config, &choices);
         Document { name: self.rules.name.clone(), text }
     }
 }

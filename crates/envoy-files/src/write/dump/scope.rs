@@ -1,73 +1,51 @@
-//! `envoy-config --for`: the connection managers and routes of a `/config_dump` on which the filter
-//! will run.
+//! `envoy-config --for`: reads what Istio and Envoy Gateway both need to know about the connection
+//! managers and routes on which the filter will run (its `Scope`).
 
-use latchkey_core::config::{Config, Rule};
+use latchkey_core::config::Config;
 
 use super::question::Question;
 use crate::checks::running::POLICY_STATUS;
 use crate::checks::{FRAMES, FRAMES_FOR_WINDOW};
 use crate::input::InputError;
-use crate::read::{Filter, Gateway, Manager, Route, Traffic};
-use crate::write::choices::EXECUTE_CLUSTER;
+use crate::planner::{Reach, Scope};
+use crate::read::{EXECUTE_CLUSTER, Filter, Gateway, Manager, Route, Traffic};
 use crate::write::site::Listener;
 
-/// The connection managers that get the filter.
-pub(super) struct Scope<'a> {
-    pub(super) gateway: &'a Gateway<'a>,
-    pub(super) managers: Vec<&'a Manager<'a>>,
-    /// The routes that enable the filter. Without this list, it runs on all routes.
-    pub(super) enabled: Option<Vec<Route<'a>>>,
+/// The internal listener of manifests that were applied earlier.
+pub(super) fn internal_listener<'a>(scope: &Scope<'a>) -> Option<&'a Manager<'a>> {
+    scope.gateway.managers.iter().find(|manager| manager.listener_name() == EXECUTE_CLUSTER)
 }
 
-impl<'a> Scope<'a> {
-    pub(super) fn runs_on(&self, route: &Route<'_>) -> bool {
-        let is_same = |other: &Route<'_>| other.node.id() == route.node.id();
-        self.enabled.as_ref().is_none_or(|all| all.iter().any(is_same))
-    }
-
-    /// The internal listener of manifests that were applied earlier.
-    pub(super) fn internal_listener(&self) -> Option<&'a Manager<'a>> {
-        self.gateway.managers.iter().find(|manager| manager.listener_name() == EXECUTE_CLUSTER)
-    }
-
-    /// The routes on which the filter sees the rule's requests, each with its manager.
-    pub(super) fn routes(&self, rule: &Rule) -> Vec<(&'a Manager<'a>, Route<'a>)> {
-        let mut all = Vec::new();
-        for manager in &self.managers {
-            let routes = self.gateway.routes(manager, Traffic::before(rule)).into_iter();
-            all.extend(routes.filter(|route| self.runs_on(route)).map(|route| (*manager, route)));
+/// The scope's listeners, under the names that the platform finds them by.
+pub(super) fn listeners<'a>(
+    scope: &Scope<'a>,
+    name_of: impl Fn(&Manager<'a>) -> String,
+) -> Vec<Listener> {
+    let mut all: Vec<Listener> = Vec::new();
+    for manager in &scope.managers {
+        let seconds = |field| manager.node.milliseconds(field).map(|ms| ms.div_ceil(1_000));
+        let buffer = manager.listener.number("per_connection_buffer_limit_bytes");
+        let window = manager.node.number("http2_protocol_options.initial_stream_window_size");
+        let frames = manager.node.number(FRAMES);
+        let own = Listener {
+            name: name_of(manager),
+            buffer_bytes: buffer.unwrap_or_default(),
+            window_bytes: window.unwrap_or_default(),
+            has_own_frame_limit: frames.is_some_and(|frames| frames != FRAMES_FOR_WINDOW),
+            request_timeout_s: seconds("request_timeout"),
+            idle_timeout_s: seconds("stream_idle_timeout"),
+        };
+        // One patch changes all filter chains of a listener, and must lower no limit.
+        if let Some(known) = all.iter_mut().find(|known| known.name == own.name) {
+            known.window_bytes = known.window_bytes.max(own.window_bytes);
+            known.has_own_frame_limit |= own.has_own_frame_limit;
+            known.request_timeout_s = known.request_timeout_s.max(own.request_timeout_s);
+            known.idle_timeout_s = known.idle_timeout_s.max(own.idle_timeout_s);
+        } else {
+            all.push(own);
         }
-        all
     }
-
-    /// Its listeners, under the names that the platform finds them by.
-    pub(super) fn listeners(&self, name_of: impl Fn(&Manager<'a>) -> String) -> Vec<Listener> {
-        let mut all: Vec<Listener> = Vec::new();
-        for manager in &self.managers {
-            let seconds = |field| manager.node.milliseconds(field).map(|ms| ms.div_ceil(1_000));
-            let buffer = manager.listener.number("per_connection_buffer_limit_bytes");
-            let window = manager.node.number("http2_protocol_options.initial_stream_window_size");
-            let frames = manager.node.number(FRAMES);
-            let own = Listener {
-                name: name_of(manager),
-                buffer_bytes: buffer.unwrap_or_default(),
-                window_bytes: window.unwrap_or_default(),
-                has_own_frame_limit: frames.is_some_and(|frames| frames != FRAMES_FOR_WINDOW),
-                request_timeout_s: seconds("request_timeout"),
-                idle_timeout_s: seconds("stream_idle_timeout"),
-            };
-            // One patch changes all filter chains of a listener, and must lower no limit.
-            if let Some(known) = all.iter_mut().find(|known| known.name == own.name) {
-                known.window_bytes = known.window_bytes.max(own.window_bytes);
-                known.has_own_frame_limit |= own.has_own_frame_limit;
-                known.request_timeout_s = known.request_timeout_s.max(own.request_timeout_s);
-                known.idle_timeout_s = known.idle_timeout_s.max(own.idle_timeout_s);
-            } else {
-                all.push(own);
-            }
-        }
-        all
-    }
+    all
 }
 
 /// A manager's routes that send requests of any rule to a service.
@@ -93,7 +71,7 @@ pub(super) fn check_reached(question: &Question<'_>, scope: &Scope<'_>) -> Resul
                  settings are not in the dump. {POLICY_STATUS}"
             )));
         }
-        if !scope.routes(rule).iter().any(|(_, route)| route.forwards()) {
+        if !Reach::of(scope, rule).routes.iter().any(Route::forwards) {
             return Err(question.error(format!(
                 "no route sends the requests of the rule `{}` to a service. Check the rule's paths \
                  and hosts, and that this is the Envoy that gets these requests",

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::question::Question;
-use super::scope::Scope;
+use super::scope::internal_listener;
 use crate::input::InputError;
 use crate::node::Node;
+use crate::planner::Scope;
 use crate::read::{Manager, Route, Traffic};
 use crate::write::site::Site;
 
@@ -20,7 +21,7 @@ fn routes_name(manager: &Manager<'_>) -> Option<String> {
 /// Copies the settings of the existing internal listener into `site`. The new rules do not need
 /// that listener, but the filter that still runs does.
 pub(super) fn keep(scope: &Scope<'_>, site: &mut Site) {
-    let Some(listener) = scope.internal_listener() else { return };
+    let Some(listener) = internal_listener(scope) else { return };
     site.xds_routes = routes_name(listener).unwrap_or_default();
     site.routes_ignore_certificates =
         listener.node.value().to_string().contains("local routes_ignore_certificates = true");
@@ -46,10 +47,7 @@ pub(super) fn choose(
     };
 
     site.xds_routes = routes;
-    // The internal listener cannot see a client's certificate. It may still let such clients pass,
-    // because `preview` refuses the manifests if a guarded route reads the certificate.
-    site.routes_ignore_certificates =
-        scope.managers.iter().any(|manager| manager.asks_for_certificates());
+    site.routes_ignore_certificates = scope.has_clients_with_certificates();
     Ok(())
 }
 
@@ -64,7 +62,7 @@ fn best_manager<'a>(question: &Question<'_>, scope: &Scope<'a>) -> Option<&'a Ma
         }
     }
 
-    let current = scope.internal_listener().and_then(routes_name);
+    let current = internal_listener(scope).and_then(routes_name);
     // `false` sorts first: prefer TLS, and then the routes that are in use already. A listener for
     // plain HTTP is more likely to be removed, or to redirect one day.
     fitting.into_iter().min_by_key(|manager| {
@@ -77,7 +75,7 @@ fn best_manager<'a>(question: &Question<'_>, scope: &Scope<'a>) -> Option<&'a Ma
 fn can_serve(scope: &Scope<'_>, shared: &[Value], own: &[Value]) -> bool {
     // A filter that runs on all routes also sees requests for which their listener has no route.
     // The shared routes must not deliver those.
-    let may_have_more = scope.enabled.is_some();
+    let may_have_more = scope.enabled_routes().is_some();
     own.iter().all(|host| shared.contains(host)) && (may_have_more || shared.len() == own.len())
 }
 
