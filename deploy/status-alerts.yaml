@@ -21,6 +21,7 @@ groups:
 # One alert for each finding of `latchkey status`, so that an open finding does not hide the next.
 - name: latchkey-findings
   rules:
+  # A partial rise of your service's own 4xx, or of declines, is only a note, and fires no alert.
   # 2 minutes: longer than a restart of your service.
   - alert: LatchkeyUrgentFinding
     expr: max by (job, namespace, kind, rule) (latchkey_finding{urgent="true"})
@@ -32,9 +33,9 @@ groups:
         {{ $labels.job }} has the finding `{{ $labels.kind }}`{{ with $labels.rule }} for the rule {{ . }}{{
         end }}. Why: requests are failing or unguarded now, or some may have run twice. What to do: run
         `latchkey status`, or open the dashboard. Both name the remedy.
-      runbook: docs/status.md#findings
+      runbook: docs/status.md#what-pages-you
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/status.md#findings
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/status.md#what-pages-you
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyUrgentFinding'}" }}{{ end }}
   # 5 minutes: longer than gateways take to connect after a start.
   - alert: LatchkeyFinding

@@ -159,8 +159,9 @@ impl Day {
 
     /// Each `version` has another hash.
     pub(super) fn rules(&self, path: &str, version: u64) -> Value {
-        let mut payments =
-            rule("payments", &json!({"paths": [path], "match": {"when": {"body:op": "pay"}}}));
+        // Without `methods`, the rule would also guard a PUT that has a key.
+        let matches = json!({"methods": ["POST"], "when": {"body:op": "pay"}});
+        let mut payments = rule("payments", &json!({"paths": [path], "match": matches}));
         if self.observes {
             payments["mode"] = json!("observe");
         }

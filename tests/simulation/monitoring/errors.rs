@@ -71,6 +71,13 @@ impl Api {
         findings.filter(|finding| finding.is_urgent).map(|finding| finding.text).next()
     }
 
+    /// The text of the note about a rise, up to the earlier ratio.
+    async fn rise(&self) -> Option<String> {
+        let notes = self.site.get::<Status>("/status").await.notes;
+        let (text, _) = notes.iter().find_map(|note| note.text.split_once(". Before that, "))?;
+        Some(text.to_owned())
+    }
+
     async fn outages(&self) -> Vec<bool> {
         let list: OutageList = self.site.get("/outages").await;
         list.outages.iter().map(|outage| outage.ongoing).collect()
@@ -163,8 +170,8 @@ async fn one_clients_earlier_4xx_do_not_hide_everybodys_incident() {
     api.healthy(90).await;
     assert_eq!(api.urgent().await, None);
 
-    api.partners(90, 3, "404").await;
-    let text = api.urgent().await.unwrap_or_default();
+    api.partners(120, 3, "404").await;
+    let text = api.rise().await.unwrap_or_default();
     assert!(text.ends_with("service's 404"), "{text}");
 }
 
@@ -183,18 +190,50 @@ async fn random_4xx_of_ever_new_customers_need_nobody_for_half_an_hour() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sharp_rise_of_4xx_names_its_status_and_is_urgent_until_it_falls() {
+async fn a_rise_of_4xx_names_its_status_and_is_a_note_until_it_falls() {
     for fields in [json!({}), fixed_client()] {
         for answer in KINDS_OF_4XX {
             let mut api = Api::with(fields.clone()).await;
             api.healthy(50).await;
             for seconds in [60, 120] {
                 api.partners(seconds, 3, answer).await;
-                let text = api.urgent().await.unwrap_or_default();
+                let text = api.rise().await.unwrap_or_default();
                 assert!(text.ends_with(&format!("service's {answer}")), "{answer}: {text}");
+                assert_eq!(api.findings().await, [], "{answer} under {fields}");
             }
             api.healthy(75).await;
-            assert_eq!(api.findings().await, [], "{answer} under {fields}");
+            assert_eq!(api.rise().await, None, "{answer} under {fields}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_note_about_a_rise_has_both_ratios() {
+    let mut api = Api::open().await;
+    api.send("acme", "404").await;
+    api.healthy(120).await;
+    api.site.pass(10).await;
+    api.partners(30, 2, "404").await;
+    api.site.pass(10).await;
+
+    let notes = api.site.get::<Status>("/status").await.notes;
+    let note = notes.iter().find(|note| note.kind == FindingKind::Errors).unwrap();
+    assert_eq!(
+        note.text_with(|_| "noon".to_owned()),
+        "30 of 60 requests under messages did not succeed since noon, mostly your service's 404. \
+         Before that, it was 1 of 241"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_4xx_for_every_request_is_urgent() {
+    for fields in [json!({}), fixed_client()] {
+        for answer in KINDS_OF_4XX {
+            let mut api = Api::with(fields.clone()).await;
+            api.healthy(50).await;
+            api.partners(50, 1, answer).await;
+            let text = api.urgent().await.unwrap_or_default();
+            assert!(text.ends_with(&format!("service's {answer}")), "{answer}: {text}");
         }
     }
 }
@@ -209,14 +248,12 @@ async fn usual_4xx_hide_neither_a_rise_nor_its_end_nor_the_next_rise() {
             api.send(PARTNERS[api.requests as usize % 3], answer).await;
             api.send(PARTNERS[api.requests as usize % 4], answer).await;
         }
-        let text = api.urgent().await.unwrap_or_default();
+        let text = api.rise().await.unwrap_or_default();
         assert!(text.ends_with(&format!("service's {answer}")), "{answer}: {text}");
-        api.partners(90, 7, "400").await;
-        assert_eq!(api.urgent().await, None, "after {answer}");
+        assert_eq!(api.findings().await, [], "{answer}");
 
-        // A single client needs longer for enough requests that show the fall.
-        api.partners(90, 7, "400").await;
-        assert_eq!(api.findings().await, [], "after {answer}");
+        api.partners(180, 7, "400").await;
+        assert_eq!(api.rise().await, None, "after {answer}");
     }
 }
 
@@ -396,10 +433,11 @@ async fn everybodys_incident_is_blamed_neither_on_the_busiest_client_nor_on_the_
             api.site.pass(1).await;
 
             if second % 10 == 9 {
-                let findings = api.findings().await;
-                assert!(second != 149 || !findings.is_empty());
-                let blames = |line: &Finding| line.text.contains("for the client");
-                assert!(!findings.iter().any(blames), "after {second} s: {findings:?}");
+                let mut texts = Vec::from_iter(api.rise().await);
+                texts.extend(api.findings().await.into_iter().map(|finding| finding.text));
+                assert!(second != 149 || !texts.is_empty());
+                let blames = |text: &String| text.contains("for the client");
+                assert!(!texts.iter().any(blames), "after {second} s: {texts:?}");
             }
         }
     }

@@ -3,7 +3,7 @@
 //! * If a rule's or a client's payments have stopped succeeding or being guarded for two minutes and 20 requests, the
 //!   status has a finding for that rule, whatever other finding it has.
 //! * The same holds if a part of them fails, after two minutes and 30 failures. Where gateways see the same as with
-//!   a scanner or a new job, a note is enough. Declines count only if nobody succeeds.
+//!   a scanner or a new job, and for the service's own 4xx, a note is enough. Declines count only if nobody succeeds.
 //! * While all of them succeed, nobody must act. A bot that has the customers' name may cause a finding, but no page.
 
 use std::collections::BTreeMap;
@@ -245,8 +245,12 @@ impl Run {
             self.day.broken_share < 1.0 && self.day.fault != Some(Fault::Header("x-answer", "402"));
         if is_partial && self.broken >= 30 && now_s >= self.day.turn_at_s + 120 {
             self.demands[1] += 1;
-            let is_sure =
-                matches!(self.day.fault, Some(Fault::Header("x-answer" | "idempotency-key", _)));
+            let is_sure = match self.day.fault {
+                // Under an observing rule, a request without a response counts like a 4xx.
+                Some(Fault::Header("x-answer", "refused" | "reset")) => !self.day.observes,
+                Some(Fault::Header("x-answer", status)) => status.starts_with('5'),
+                fault => matches!(fault, Some(Fault::Header("idempotency-key", _))),
+            };
             if !tells(&findings, "payments") && (is_sure || !tells(&notes, "payments")) {
                 return Err(format!("{} payments are broken, but: {texts:?}", self.broken));
             }

@@ -76,6 +76,16 @@ impl Shop {
         finding.text.clone()
     }
 
+    /// Plays `traffic` for [`NOTICE_S`], and returns the note about errors. Nobody must act.
+    async fn note(&mut self, traffic: impl Fn(u64) -> Vec<Request>) -> String {
+        for _ in 0..NOTICE_S {
+            self.second(&traffic).await;
+        }
+        let Status { findings, notes, .. } = self.status().await;
+        assert_eq!(findings, []);
+        notes.into_iter().find(|note| note.kind == FindingKind::Errors).expect("a note").text
+    }
+
     async fn recovers(&mut self) {
         for _ in 0..NOTICE_S {
             self.second(&|number| vec![payment(number)]).await;
@@ -245,7 +255,7 @@ async fn an_hour_of_declines_double_clicks_and_a_scanner_stays_all_clear() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sessions_that_stay_taken_are_a_note_until_they_take_the_place_of_successes() {
+async fn sessions_that_stay_taken_are_a_note_until_they_take_the_place_of_all_successes() {
     for healthy_s in [30, 33, 37] {
         let mut shop = Shop { site: Site::open().await, payments: 0 };
         let fields = json!({"one_at_a_time": "cookie:sessionid", "cooldown_s": 0, "on_conflict": {"wait": {"timeout_ms": 2000}}});
@@ -264,12 +274,22 @@ async fn sessions_that_stay_taken_are_a_note_until_they_take_the_place_of_succes
         );
         for _ in 0..2 {
             let text = shop
-                .finding(FindingKind::Errors, |number| {
+                .note(|number| {
                     vec![session(if number % 4 == 0 { 100 + number } else { number % 15 })]
                 })
                 .await;
             assert!(text.contains("request-in-progress"), "{text}");
         }
+
+        for _ in 0..NOTICE_S {
+            shop.second(&|number| vec![session(100 + number)]).await;
+        }
+        shop.second(&|_| {
+            (20..29).map(|number| session(number).with("x-answer", "reset")).collect()
+        })
+        .await;
+        let text = shop.finding(FindingKind::Errors, |number| vec![session(20 + number % 9)]).await;
+        assert!(text.contains("request-in-progress"), "{text}");
     }
 }
 
@@ -360,7 +380,8 @@ async fn second_cards_after_declines_do_not_hide_a_broken_pod() {
             payment(number).with("x-answer", if number.is_multiple_of(4) { "429" } else { "" }),
         ]
     };
-    shop.finding(FindingKind::Errors, traffic).await;
+    let text = shop.note(traffic).await;
+    assert!(text.contains("mostly your service's 429"), "{text}");
     shop.recovers().await;
 }
 
@@ -428,7 +449,9 @@ async fn under_a_fixed_client_a_broken_pod_is_urgent_and_a_limited_bot_is_not() 
             })
             .await;
         }
-        assert_eq!(shop.status().await.findings[0].is_urgent, is_urgent, "{answer}");
+        let Status { findings, notes, .. } = shop.status().await;
+        let line = findings.iter().chain(&notes).find(|line| line.kind == FindingKind::Errors);
+        assert_eq!(line.unwrap().is_urgent, is_urgent, "{answer}");
     }
 }
 

@@ -134,7 +134,7 @@ impl Client {
     }
 
     /// Hang-ups that no replay has followed.
-    fn abandoned(&self) -> Series {
+    pub(super) fn abandoned(&self) -> Series {
         use RequestResult::{Abandoned, OrderCompleted, Replayed};
         let answers = self.of(&[Statistic::Result(Replayed), Statistic::Result(OrderCompleted)]);
         self.of(&[Statistic::Result(Abandoned)]).without(&answers, HANG_UPS_PER_ANSWER)

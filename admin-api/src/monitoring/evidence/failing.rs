@@ -1,5 +1,5 @@
 //! The checks by which the status page says that the requests of a rule fail. `docs/status.md` has
-//! one sentence for each. The module `refusals` has the checks for the service's own 4xx.
+//! one sentence for each. The module `rises` has the checks for requests that may be harmless.
 //!
 //! Each check compares failures with successes, both as a [`Series`] of requests over time. It
 //! returns `None` if it finds nothing. A *setback* is any way not to succeed, also a decline or a
@@ -10,51 +10,28 @@
 //! client without successes may be a bot. [`OTHERS`] groups the clients that have no statistics of
 //! their own.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use latchkey_api::results::RequestResult::{ClientUnknown, KeyMissing, OrderCompleted};
+use latchkey_api::results::RequestResult::OrderCompleted;
 use latchkey_state::statistics::{OTHERS, Statistic};
 
 use super::Level;
 use super::clients::{Client, Setback};
-use super::measures::{CHANGE, ENOUGH, Mix, Rise, high_share, in_a_row, rise};
+use super::measures::{CHANGE, ENOUGH, Mix, high_share, in_a_row, only_bad};
 use super::series::{MINUTE_S, STEP_S, Series};
+use super::summary::{Failing, NO_CLIENT, describe, describe_kinds, may_be_error};
 use super::traffic::RuleTraffic;
 
 /// This many failures in a minute without a client's name are real traffic. Scanners send fewer to
 /// a rule that nobody uses.
 const NAMELESS_IN_A_MINUTE: u64 = 20;
 
-/// In place of a client's name: the finding is about the whole rule.
-const NO_CLIENT: &str = "";
-
-/// What a check has found: `failed` requests have not succeeded from `since_s` on.
-pub(crate) struct Failing<'a> {
-    pub(crate) level: Level,
-    pub(crate) since_s: u64,
-    pub(crate) failed: u64,
-    /// What most of these requests got, such as an error's code or `Declined`.
-    pub(crate) leading: Statistic,
-    /// Whether most of the responses under `leading` had a 4xx.
-    pub(crate) is_4xx: bool,
-    /// The client that has most of the failures, and fails far more often than the others.
-    /// [`NO_CLIENT`] if there is none.
-    pub(crate) client: &'a str,
-}
-
-/// The failures that a check has counted for each client.
-pub(super) type ByClient<'a> = [(&'a Client, Series)];
-
 impl RuleTraffic {
     /// The most urgent finding of all checks.
     pub(crate) fn failing(&self, now_s: u64) -> Option<Failing<'_>> {
         let mut found = vec![self.a_tenth_fails(now_s), self.nobody_succeeds(now_s)];
-        found.extend(self.rising_refusals(now_s).into_iter().map(Some));
         found.extend(self.clients.values().map(|client| self.client_fails(client, now_s)));
         found.push(self.only_rejections_come(now_s));
-        let kinds =
-            BTreeSet::from_iter(self.clients.values().flat_map(|client| client.counts.keys()));
-        found.extend(kinds.into_iter().map(|what| self.one_kind_grows(*what, now_s)));
+        found.push(self.setup_fails(now_s));
+        found.extend(self.rises(now_s).into_iter().map(Some));
 
         let worst = found.into_iter().flatten().min_by_key(|failing| failing.level)?;
         Some(self.without_false_blame(worst))
@@ -84,6 +61,9 @@ impl RuleTraffic {
         Failing {
             client: NO_CLIENT,
             failed: failing.failed.max(all.since(failing.since_s)),
+            before: failing
+                .before
+                .map(|before| Mix { bad: all.sum(&(0..failing.since_s)), ..before }),
             ..failing
         }
     }
@@ -121,8 +101,8 @@ impl RuleTraffic {
             let faults = client.faults();
             if faults.total() > counted.total() { faults } else { counted }
         });
-        let since_s = in_a_row(&all, &self.successes, now_s)?;
-        self.successes.has_stopped(now_s).then(|| describe(Level::Urgent, since_s, &by_client))
+        let since_s = only_bad(&all, &self.successes, now_s)?;
+        Some(describe(Level::Urgent, since_s, &by_client))
     }
 
     /// Whether the gateway has rejected named clients since the last success, also new ones. That
@@ -185,127 +165,18 @@ impl RuleTraffic {
         Some(describe(level_of_declines, since_s, &[(client, failed_or_declined)]))
     }
 
-    /// Whether the setbacks that `what` counts have grown. This covers what the other checks leave
-    /// out: errors of the setup, and requests that may be a bot's or harmless.
-    fn one_kind_grows(&self, what: Statistic, now_s: u64) -> Option<Failing<'_>> {
-        let setback = Setback::of(what)?;
-        let (all, by_client) = self.count(|client| {
-            // The other checks have judged the failures of known clients.
-            let is_known = !client.is_shared && client.successes.total() > 0;
-            if is_known && is_failure(what) { Series::default() } else { client.of(&[what]) }
-        });
-
-        let risen = self.rise_of_kind(what, setback, &all, now_s);
-        let is_idle = self.successes.has_stopped(now_s);
-        let Rise { level, since_s } = match setback {
-            // No success excuses an error of the setup, so it is compared with none.
-            Setback::Setup => {
-                Rise { level: Level::Urgent, since_s: high_share(&all, &Series::default(), now_s)? }
-            }
-            Setback::Harmless => risen.filter(|rise| rise.level == Level::Urgent)?,
-            Setback::Decline if !is_idle => Rise { level: Level::Note, ..risen? },
-            Setback::Decline | Setback::Rejection | Setback::Attempt => risen?,
-        };
-        Some(describe_kinds(level, since_s, &by_client, |kind| kind == what))
+    /// Whether one error of the gateways' setup keeps coming. No success excuses such an error, so
+    /// it is compared with none.
+    fn setup_fails(&self, now_s: u64) -> Option<Failing<'_>> {
+        let mut errors = self.kinds().filter(|what| Setback::of(*what) == Some(Setback::Setup));
+        errors.find_map(|what| {
+            let (all, by_client) = self.count(|client| client.of(&[what]));
+            let since_s = high_share(&all, &Series::default(), now_s)?;
+            Some(describe_kinds(Level::Urgent, since_s, &by_client, |kind| kind == what))
+        })
     }
-
-    /// Compares the `requests` with this `setback`, which `what` counts, with the successes that
-    /// they may have replaced.
-    fn rise_of_kind(
-        &self,
-        what: Statistic,
-        setback: Setback,
-        requests: &Series,
-        now_s: u64,
-    ) -> Option<Rise> {
-        // If a client's authentication breaks, its failures no longer have its name. They must then
-        // be compared with each client's successes.
-        let has_lost_name = what == Statistic::Result(ClientUnknown);
-        // Redirects count among the `successes`, so compare them only with the sure ones.
-        let is_redirect = what == Statistic::Redirected;
-        let successes =
-            if is_redirect { vec![&self.sure_successes] } else { self.successes(has_lost_name) };
-
-        // If the rule gives all callers one name, a bot and a customer look alike. Only a missing
-        // key shows a scanner.
-        let may_be_anyone = self.has_fixed_client && what != Statistic::Result(KeyMissing);
-        let may_have_ended_successes =
-            setback != Setback::Harmless && self.successes.has_stopped(now_s);
-        let may_be_customers = has_lost_name || (may_be_anyone && may_have_ended_successes);
-
-        rise(requests, &successes, may_be_customers, now_s)
-    }
-
-    /// The `failures` of all clients together, and of each.
-    pub(super) fn count(
-        &self,
-        failures: impl Fn(&Client) -> Series,
-    ) -> (Series, Vec<(&Client, Series)>) {
-        let clients = self.clients.values().filter(|client| !client.counts.is_empty());
-        let by_client: Vec<_> = clients.map(|client| (client, failures(client))).collect();
-        (Series::sum_of(by_client.iter().map(|(_, own)| own)), by_client)
-    }
-}
-
-/// Sums up the failures in `by_client` from `since_s` on, and finds their main cause and client.
-fn describe<'a>(level: Level, since_s: u64, by_client: &ByClient<'a>) -> Failing<'a> {
-    describe_kinds(level, since_s, by_client, |_| true)
-}
-
-/// Like [`describe`], for a check that has counted only some kinds of setbacks.
-pub(super) fn describe_kinds<'a>(
-    level: Level,
-    since_s: u64,
-    by_client: &ByClient<'a>,
-    is_counted: impl Fn(Statistic) -> bool,
-) -> Failing<'a> {
-    let failed = by_client.iter().map(|(_, own)| own.since(since_s)).sum();
-    let mut by_kind = BTreeMap::<Statistic, u64>::new();
-    let mut blamed = NO_CLIENT;
-    for (client, own) in by_client {
-        for (what, series) in client.counts.iter().filter(|(what, _)| is_counted(**what)) {
-            *by_kind.entry(*what).or_default() += series.since(since_s).min(own.since(since_s));
-        }
-        if !client.is_shared && 2 * own.since(since_s) > failed {
-            blamed = &client.name;
-        }
-    }
-
-    let leading = leading_kind(by_kind, failed);
-    let mut responses = 0;
-    let mut with_4xx = 0;
-    for (client, _) in by_client.iter().filter(|(_, own)| own.since(since_s) > 0) {
-        responses += client.of(&[leading]).since(since_s);
-        with_4xx += client.with_4xx(leading).since(since_s);
-    }
-
-    Failing { level, since_s, failed, leading, is_4xx: 2 * with_4xx > responses, client: blamed }
-}
-
-/// What most of the `failed` requests got. `by_kind` has their number for each statistic.
-fn leading_kind(mut by_kind: BTreeMap<Statistic, u64>, failed: u64) -> Statistic {
-    by_kind.retain(|what, count| *count > 0 && Setback::of(*what).is_some());
-
-    // Everyday declines and double clicks can be more frequent than the errors that a check has
-    // counted. So an error leads whenever errors are at least half of `failed`.
-    let errors: u64 =
-        by_kind.iter().filter(|(what, _)| is_failure(**what)).map(|(_, count)| count).sum();
-    let errors_lead = 2 * errors >= failed;
-    let leading =
-        by_kind.into_iter().max_by_key(|(what, count)| (errors_lead && is_failure(*what), *count));
-
-    // The server counts a failed attempt some seconds before a gateway reports what it was.
-    leading.map_or(Statistic::Unknown, |(what, _)| what)
-}
-
-fn may_be_error(what: Statistic) -> bool {
-    what != Statistic::RefusedByService
 }
 
 fn is_rejection(what: Statistic) -> bool {
     Setback::of(what) == Some(Setback::Rejection)
-}
-
-fn is_failure(what: Statistic) -> bool {
-    matches!(Setback::of(what), Some(Setback::Rejection | Setback::Attempt))
 }

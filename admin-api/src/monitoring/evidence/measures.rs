@@ -1,14 +1,15 @@
-//! The ways in which the status page compares `bad` requests with `good` ones, to tell trouble from
-//! chance and from bots. They keep no state, so all servers agree.
+//! The counts by which the status compares `bad` requests with `good` ones. `docs/status.md` states
+//! each of them, so that operators can predict a page. They keep no state, so all servers agree.
 //!
 //! Bad requests are, for example, failures or unguarded ones, and good ones are successes. A
-//! [`Series`] counts them in buckets of ten seconds ([`STEP_S`]). The *onset* is when the bad ones
-//! began to rise. A *finding* is a line on the status page.
+//! [`Series`] counts them in buckets of ten seconds ([`STEP_S`]).
 
 use std::ops::Range;
 
-use super::Level;
-use super::series::{ALWAYS, MINUTE_S, STEP_S, Series};
+use super::series::{ALWAYS, MINUTE_S, SAMPLE, STEP_S, Series};
+
+/// The minutes that the status counts. They are read anew each time, with all their clients.
+pub(crate) const RECENT_MINUTES: u64 = 15;
 
 /// The fewest bad requests for a finding. Fewer are an accident, or one customer's. It is below 20,
 /// to leave room for reports that are on their way.
@@ -18,28 +19,9 @@ pub(crate) const ENOUGH: u64 = 12;
 pub(crate) const FAILING_SHARE: f64 = 0.1;
 /// It ends only below this share, so that it does not flicker.
 pub(super) const CALM_SHARE: f64 = 0.05;
-/// Calm is judged over at least this many successes. If a fifth of the requests fail, such a sample
-/// looks calm less than once in 1,000 times.
-pub(super) const CALM_SUCCESSES: u64 = 50;
 
 /// Chance and retries change a rate or a share by less than this factor.
 pub(super) const CHANGE: f64 = 3.0;
-/// A fall of good requests counts from this share on. Smaller ones happen for no reason.
-pub(super) const FALLEN_SHARE: f64 = 0.25;
-/// Only the first buckets of a rise are judged, because traffic changes with the time of day.
-const JUDGED_BUCKETS: usize = 30;
-/// All gateways have reported a bucket this long after its start. Until then, it looks like a fall.
-pub(super) const REPORTED_S: u64 = STEP_S + STEP_S / 2;
-
-/// Two shares differ surely from this log-likelihood ratio on. Chance reaches it about once in
-/// 100,000 times, which leaves room for trying each bucket as the onset.
-const SURE_LOG_LIKELIHOOD: f64 = 9.0;
-
-/// How serious a rise is, and when it began.
-pub(super) struct Rise {
-    pub(super) level: Level,
-    pub(super) since_s: u64,
-}
 
 /// When the bad requests after the last good one began. `None` if they are fewer than [`ENOUGH`],
 /// or no longer come.
@@ -48,6 +30,11 @@ pub(super) fn in_a_row(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
     let streak = bad.latest(bad.since(after_last_good_s));
     let since_s = streak.first_from(0)?;
     (streak.total() >= ENOUGH && streak.still_comes(now_s)).then_some(since_s)
+}
+
+/// Like [`in_a_row`], but only once the next good request is overdue.
+pub(super) fn only_bad(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    in_a_row(bad, good, now_s).filter(|_| good.has_stopped(now_s))
 }
 
 /// Since when the share of bad requests has not been calm, if it has reached [`FAILING_SHARE`] in
@@ -60,7 +47,7 @@ pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64>
     for (at_s, _) in bad.buckets(&(since_s..now_s + 1)) {
         let latest = bad.stretch(at_s + 1, ENOUGH, MINUTE_S);
         let are_enough = bad.sum(&(since_s..latest.end)) >= ENOUGH;
-        if are_enough && share(bad, good, &latest) >= FAILING_SHARE {
+        if are_enough && Mix::of(bad, good, &latest).share() >= FAILING_SHARE {
             return Some(since_s);
         }
     }
@@ -69,81 +56,75 @@ pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64>
 
 /// Whether the share of bad requests is below [`CALM_SHARE`] at `at_s`, or none come any more.
 fn is_calm(bad: &Series, good: &Series, at_s: u64) -> bool {
-    let latest = good.stretch(at_s + 1, CALM_SUCCESSES, MINUTE_S);
-    !bad.still_comes(at_s) || share(bad, good, &latest) < CALM_SHARE
+    let latest = good.stretch(at_s + 1, SAMPLE, MINUTE_S);
+    !bad.still_comes(at_s) || Mix::of(bad, good, &latest).share() < CALM_SHARE
 }
 
-/// Since when bad requests have had a high share that is [`CHANGE`] times as high as in the day
-/// before. `None` if chance can explain that, or if the share has fallen again.
-pub(super) fn sharp_rise(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
-    let mut from_s = high_share(bad, good, now_s)?;
-    loop {
-        let onset_s = likeliest_onset(bad, good, from_s)?;
-        match last_fall(bad, good, onset_s, now_s) {
-            // That rise is over, but another may have followed.
-            Some(fallen_s) => from_s = fallen_s,
-            None => return Some(onset_s),
-        }
-    }
-}
+/// Since when bad requests have had a high share, and [`CHANGE`] times as many for each good one as
+/// in the day before.
+pub(super) fn rise(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    let high_since_s = high_share(bad, good, now_s)?;
+    // A share that is high all day can rise too, so the latest requests are compared as well.
+    let latest = bad.stretch(now_s + 1, ENOUGH, MINUTE_S);
 
-/// The bucket from `from_s` on that best divides the day into a time before and after a sharp rise.
-fn likeliest_onset(bad: &Series, good: &Series, from_s: u64) -> Option<u64> {
-    let whole_day = Mix::of(bad, good, &ALWAYS);
-    let mut onset_s = None;
-    let mut largest_ratio = SURE_LOG_LIKELIHOOD;
-    for (at_s, _) in bad.buckets(&(from_s..u64::MAX)) {
-        let before = Mix::of(bad, good, &(0..at_s));
-        let after = Mix::of(bad, good, &(at_s..u64::MAX));
-        if after.bad < ENOUGH || !after.exceeds(before, CHANGE) {
-            continue;
-        }
-
-        let ratio = before.log_likelihood() + after.log_likelihood() - whole_day.log_likelihood();
-        if ratio > largest_ratio {
-            largest_ratio = ratio;
-            onset_s = Some(at_s);
-        }
-    }
-    onset_s
-}
-
-/// The last time at which the share of bad requests was back near its level before `onset_s`.
-fn last_fall(bad: &Series, good: &Series, onset_s: u64, now_s: u64) -> Option<u64> {
-    let usual = Mix::of(bad, good, &(0..onset_s));
-    let mut ends = bad.buckets(&(onset_s..now_s)).map(|(at_s, _)| at_s).chain([now_s + 1]);
-    ends.rfind(|end_s| {
-        let latest = good.stretch(*end_s, CALM_SUCCESSES, MINUTE_S);
-        latest.start > onset_s && !Mix::of(bad, good, &latest).exceeds(usual, CHANGE / 2.0)
+    [high_since_s, bad.first_from(latest.start)?].into_iter().find(|&since_s| {
+        let before = Mix::of(bad, good, &(0..since_s));
+        let after = Mix::of(bad, good, &(since_s..u64::MAX));
+        before.good >= ENOUGH && after.bad >= ENOUGH && after.is_far_worse_than(before)
     })
 }
 
-/// Whether bad requests rose at `onset_s`, and good ones fell by at least half as much. A bot adds
-/// bad requests, but takes no good ones away. The night takes good ones away, but adds no bad ones.
-pub(super) fn takes_place_of(bad: &Series, good: &Series, onset_s: u64, now_s: u64) -> bool {
-    let Some(change) = Comparison::around(onset_s, bad, good, now_s) else { return false };
+/// When the day's first bad request came, if it followed [`ENOUGH`] good ones, and as many bad ones
+/// have come by now. Their share does not matter.
+pub(super) fn new_today(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    let first_s = bad.first_from(0)?;
+    let is_new = good.sum(&(0..first_s)) >= ENOUGH;
+    (is_new && bad.total() >= ENOUGH && bad.still_comes(now_s)).then_some(first_s)
+}
 
-    // The first bucket may be filled only in part.
-    let whole_buckets = change.before.start + STEP_S..change.before.end;
-    let usual_rate = good.rate(&change.before).max(good.rate(&whole_buckets));
+/// Since when bad requests have come in place of good ones: they multiplied by [`CHANGE`] just as
+/// the good ones ended, and have about their rate.
+///
+/// A bot that goes on when customers leave for the night does not count, because its rate stays.
+pub(super) fn replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    let since_s = only_bad(bad, good, now_s)?;
+    let usual = good.usual(u64::MAX);
+    let began_later = good.has_stopped(since_s);
+    if good.sum(&usual) < ENOUGH || began_later {
+        return None;
+    }
 
-    // If good requests held until they ended, that end may be the night, and does not count.
-    let has_fallen_early = has_fallen(good, &change.before, &change.after, FALLEN_SHARE);
-    let judged =
-        if has_fallen_early { change.after.clone() } else { before_night(good, &change.after) };
-    let fall = usual_rate - good.rate(&judged);
+    // The bucket of the last good request has some of both times, so neither range includes it.
+    let last_good_s = good.last()?;
+    let length_s = (usual.end - usual.start).max(MINUTE_S);
+    let before = last_good_s.saturating_sub(length_s)..last_good_s;
+    let after = usual.end..now_s.min(usual.end + length_s);
 
-    // A bot that comes in bursts may have had its only one in the onset's bucket.
-    let bad_rate = bad.rate(&judged).max(bad.rate(&(onset_s..judged.end)));
-    let added_rate = bad_rate - change.bad_rate_before();
-    change.are_bad_requests_new() && added_rate > 0.0 && 2.0 * fall >= added_rate
+    let have_multiplied = bad.rate(&after) >= CHANGE * bad.rate(&before);
+    let keep_pace = CHANGE * bad.rate(&after) >= good.rate(&usual);
+    (have_multiplied && keep_pace).then_some(since_s)
+}
+
+/// Like [`replacement`], but the bad requests may have begun up to [`RECENT_MINUTES`] before the
+/// good ones ended, as in a rollout. Or they began later, as on the morning after a deploy.
+pub(super) fn slow_replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    let only_bad_since_s = only_bad(bad, good, now_s)?;
+    let since_s = high_share(bad, good, now_s)?;
+    let last_good_s = good.last()?;
+
+    // At the start of the remembered day, steady bad requests seem to begin too.
+    let are_new = last_good_s <= since_s || good.sum(&(0..since_s)) >= SAMPLE;
+    let have_ended_good_ones = last_good_s <= since_s + RECENT_MINUTES * MINUTE_S;
+    let usual_rate = good.rate(&good.usual(since_s + STEP_S));
+    let keep_pace = CHANGE * bad.rate(&(only_bad_since_s..now_s)) >= usual_rate;
+    (are_new && have_ended_good_ones && keep_pace).then_some(since_s)
 }
 
 /// The numbers of bad and good requests in some time.
 #[derive(Clone, Copy)]
-pub(super) struct Mix {
-    pub(super) bad: u64,
-    pub(super) good: u64,
+pub(crate) struct Mix {
+    pub(crate) bad: u64,
+    pub(crate) good: u64,
 }
 
 impl Mix {
@@ -151,198 +132,13 @@ impl Mix {
         Self { bad: bad.sum(time), good: good.sum(time) }
     }
 
-    /// The requests that are not among `part`.
-    pub(super) const fn without(self, part: Self) -> Self {
-        Self { bad: self.bad.saturating_sub(part.bad), good: self.good.saturating_sub(part.good) }
-    }
-
     pub(super) fn share(self) -> f64 {
         self.bad as f64 / (self.bad + self.good).max(1) as f64
     }
 
-    /// Whether there are `factor` times as many bad requests for each good one as in `other`.
+    /// Whether there are [`CHANGE`] times as many bad requests for each good one as in `other`.
     /// Unlike a share, that number can still triple if half of all requests are bad.
-    pub(super) fn exceeds(self, other: Self, factor: f64) -> bool {
-        self.bad > 0
-            && self.bad as f64 * other.good as f64 >= factor * other.bad as f64 * self.good as f64
+    fn is_far_worse_than(self, other: Self) -> bool {
+        self.bad as f64 * other.good as f64 >= CHANGE * other.bad as f64 * self.good as f64
     }
-
-    /// How well one constant share explains these requests.
-    fn log_likelihood(self) -> f64 {
-        let all = (self.bad + self.good) as f64;
-        let parts = [self.bad, self.good].into_iter().filter(|requests| *requests > 0);
-        parts.map(|requests| requests as f64 * (requests as f64 / all).ln()).sum()
-    }
-}
-
-/// Whether bad requests have doubled, and still come. `None` if they are not even worth a note.
-///
-/// A rise is urgent if any of the `goods` fell at that time. Neither sign is enough alone: a bot
-/// adds bad requests but takes no good ones away, and the end of the day takes good ones away but
-/// adds no bad ones. The first of the `goods` are the rule's successes, and the others its
-/// clients'.
-///
-/// If the bad requests `may_be_customers`, and not a bot, they get at least a note even if they
-/// have replaced only a handful of good ones, or those of the evening before.
-pub(super) fn rise(
-    bad: &Series,
-    goods: &[&Series],
-    may_be_customers: bool,
-    now_s: u64,
-) -> Option<Rise> {
-    let good = *goods.first()?;
-    let share_now = share(bad, good, &bad.stretch(now_s + 1, ENOUGH, MINUTE_S));
-    let since_s = onset(bad, good, share_now / CHANGE)?;
-    if !bad.still_comes(now_s) {
-        return None;
-    }
-    let change = Comparison::around(since_s, bad, good, now_s)?;
-
-    let is_over = share_now < share(bad, good, &change.after) / CHANGE;
-    let has_baseline = change.before.start <= since_s;
-    let is_rise = change.has_doubled() && !is_over && bad.since(since_s) >= ENOUGH && has_baseline;
-    if !is_rise {
-        // Bad requests can also replace good ones so slowly that there is no rise. In the end only
-        // bad ones come, as in a night with a scanner. So that gets at most a note.
-        let since_s = in_a_row(bad, good, now_s)?;
-        let is_worth_a_note = may_be_customers && good.has_stopped(now_s);
-        return is_worth_a_note.then_some(Rise { level: Level::Note, since_s });
-    }
-
-    let before = good.usual(change.after.start).start..change.after.start;
-    let has_fewer_successes = has_fallen(good, &before, &change.after, FALLEN_SHARE)
-        || (may_be_customers && change.has_ended(good));
-    if has_fewer_successes && change.explains_fall_of(good) {
-        return Some(Rise { level: Level::Urgent, since_s });
-    }
-    if goods.iter().any(|series| change.has_replaced(series)) {
-        return Some(Rise { level: Level::Urgent, since_s });
-    }
-
-    let is_worth_a_note =
-        change.is_significant() || (may_be_customers && was_regular(good, since_s));
-    is_worth_a_note.then_some(Rise { level: Level::Note, since_s })
-}
-
-/// Compares the traffic before and after the onset of bad requests.
-struct Comparison<'a> {
-    bad: &'a Series,
-    onset_s: u64,
-    now_s: u64,
-    /// The time that shows the usual rate of good requests.
-    before: Range<u64>,
-    /// The first buckets after the onset's own, as far as all gateways have reported them.
-    after: Range<u64>,
-}
-
-impl<'a> Comparison<'a> {
-    /// `None` if there are no good requests, or no reported bucket after the onset has bad ones.
-    fn around(onset_s: u64, bad: &'a Series, good: &Series, now_s: u64) -> Option<Self> {
-        let first_good_s = good.first_from(0)?;
-        let before = good.usual(onset_s.max(first_good_s + STEP_S));
-
-        let reported = onset_s + STEP_S..now_s.saturating_sub(REPORTED_S);
-        let (last_judged_s, _) = bad.buckets(&reported).take(JUDGED_BUCKETS).last()?;
-        let after = reported.start..last_judged_s + STEP_S;
-
-        Some(Self { bad, onset_s, now_s, before, after })
-    }
-
-    fn bad_rate_before(&self) -> f64 {
-        self.bad.rate(&(self.before.start..self.before.end.min(self.onset_s)))
-    }
-
-    fn bad_rate_after(&self) -> f64 {
-        self.bad.rate(&self.after)
-    }
-
-    /// Whether bad requests have risen by more than chance.
-    fn is_significant(&self) -> bool {
-        self.bad.is_surely_higher(&self.after, &self.before)
-    }
-
-    /// Whether bad requests did not come as often already: neither just before the onset, nor in a
-    /// time as long as `after`, which a slow bot needs to show itself.
-    fn are_bad_requests_new(&self) -> bool {
-        let as_long_ago_s = self.onset_s.saturating_sub(self.after.end - self.after.start);
-        [self.before.start, as_long_ago_s.min(self.before.start)].into_iter().all(|from_s| {
-            let earlier = from_s..self.onset_s;
-            self.bad.sum(&earlier) == 0 || self.bad.is_surely_higher(&self.after, &earlier)
-        })
-    }
-
-    fn has_doubled(&self) -> bool {
-        let rate_before = self.bad_rate_before();
-        rate_before == 0.0 || (self.is_significant() && self.bad_rate_after() >= 2.0 * rate_before)
-    }
-
-    /// Whether `good` requests have fallen, and by no more than the new bad ones can account for.
-    fn explains_fall_of(&self, good: &Series) -> bool {
-        let usual_rate = good.rate(&good.usual(self.onset_s.max(self.before.end)));
-        let fall = usual_rate - good.rate(&self.after);
-        let added_bad_rate = self.bad_rate_after() - self.bad_rate_before();
-        fall >= FALLEN_SHARE * usual_rate && fall <= CHANGE * added_bad_rate
-    }
-
-    /// Whether `good` requests have stopped soon after the onset.
-    fn has_ended(&self, good: &Series) -> bool {
-        good.since(self.after.start) < ENOUGH && good.has_stopped(self.now_s)
-    }
-
-    /// Whether the bad requests have taken the place of regular `good` ones.
-    fn has_replaced(&self, good: &Series) -> bool {
-        was_regular(good, self.onset_s) && self.has_ended(good) && self.explains_fall_of(good)
-    }
-}
-
-/// Whether enough `good` requests came before `at_s`, and had not stopped by then.
-fn was_regular(good: &Series, at_s: u64) -> bool {
-    good.sum(&good.usual(at_s)) >= ENOUGH && !good.has_stopped(at_s)
-}
-
-/// Whether the rate of `good` requests within `time` is lower than `before` by at least this
-/// `share`. At some moment, the fall must also have been more than chance.
-pub(super) fn has_fallen(
-    good: &Series,
-    before: &Range<u64>,
-    time: &Range<u64>,
-    share: f64,
-) -> bool {
-    let after = &before_night(good, time);
-    let mut ends = (after.start + STEP_S..=after.end).step_by(STEP_S as usize);
-
-    was_regular(good, time.start)
-        && good.rate(after) <= (1.0 - share) * good.rate(before)
-        && ends.any(|end_s| good.is_surely_higher(before, &(after.start..end_s)))
-}
-
-/// The part of `time` in which to look for a fall. If enough `good` requests have still come, it
-/// ends with the last of them, because they may have ended later only because of the night.
-fn before_night(good: &Series, time: &Range<u64>) -> Range<u64> {
-    let going_on = time.start..good.end_before(time.end).saturating_sub(STEP_S);
-    if good.sum(&going_on) >= ENOUGH { going_on } else { time.clone() }
-}
-
-/// When bad requests began to have more than this `share` of all requests.
-///
-/// The *surplus* of a time is how many bad requests have come since then beyond that share. The
-/// onset is the time with the largest surplus. The search goes backwards, and stops once the
-/// surplus has clearly shrunk, so that it does not reach an earlier incident.
-fn onset(bad: &Series, good: &Series, share: f64) -> Option<u64> {
-    let mut onset = None;
-    let mut largest = 0.0;
-    for (at_s, _) in bad.buckets(&ALWAYS).rev() {
-        let surplus = bad.since(at_s) as f64 - share * (bad.since(at_s) + good.since(at_s)) as f64;
-        if surplus > largest {
-            largest = surplus;
-            onset = Some(at_s);
-        } else if onset.is_some() && surplus < largest - ENOUGH as f64 {
-            break;
-        }
-    }
-    onset
-}
-
-fn share(bad: &Series, good: &Series, time: &Range<u64>) -> f64 {
-    Mix::of(bad, good, time).share()
 }

@@ -1,18 +1,18 @@
 //! The evidence behind the status: what each rule's and each client's requests got in the last day.
-//! This file reads the statistics. `failing`, `refusals`, `unguarded` and `silent` judge them.
+//! This file reads the statistics. `failing`, `rises`, `unguarded` and `silent` judge them.
 //!
 //! A `Series` is a number of requests over time, in buckets of ten seconds.
 
-mod behind_bots;
 mod clients;
-pub(super) mod failing;
+mod failing;
 pub(super) mod measures;
 pub(super) mod not_done;
 mod outages;
 pub(super) mod recovery;
-mod refusals;
+mod rises;
 mod series;
 pub(super) mod silent;
+pub(super) mod summary;
 #[cfg(test)]
 mod tests;
 pub(crate) mod traffic;
@@ -30,11 +30,9 @@ use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
 use crate::statistics::cache::Summary as _;
 use crate::statistics::{MINUTES_MAX, add_counted};
+pub(crate) use measures::RECENT_MINUTES;
 pub(super) use series::Series;
 use traffic::{AllTraffic, Namespaces, PERIOD_S, RuleTraffic, Traffic};
-
-/// The minutes that the status counts. They are read anew each time, with all their clients.
-pub(crate) const RECENT_MINUTES: u64 = 15;
 
 /// Fewer errors are no outage, and no run of stored errors.
 const INCIDENT_MIN: u64 = 10;

@@ -7,9 +7,9 @@
 use latchkey_state::statistics::Statistic;
 
 use super::Level;
-use super::failing::Failing;
 use super::measures::ENOUGH;
 use super::series::Series;
+use super::summary::Failing;
 use super::traffic::RuleTraffic;
 
 /// One or two such responses can be a preview, or a form with a mistake.

@@ -1,5 +1,5 @@
 //! A series counts requests over time, such as one client's failures. The status page asks it for
-//! their usual rate, and whether they have stopped or fallen by more than chance.
+//! their usual rate, and whether they have stopped.
 //!
 //! Times are seconds since the Unix epoch. A bucket is within a range if its start is.
 
@@ -12,19 +12,17 @@ use latchkey_state::statistics::Width;
 pub(super) const STEP_S: u64 = Width::TenSeconds.seconds();
 pub(super) const ALWAYS: Range<u64> = 0..u64::MAX;
 
-/// The usual rate is measured over this many requests, which give it to within a tenth.
-const USUAL_REQUESTS: u64 = 120;
-/// The shortest and the longest time for that. A shorter time shows only a burst, and a longer one
-/// another time of day.
-const USUAL_S: Range<u64> = 2 * MINUTE_S..2 * HOUR_S;
+/// A share or a usual rate is measured over this many requests, and over at least a minute. If a
+/// fifth of the requests fail, so many successes look calm less than once in 1,000 times.
+pub(super) const SAMPLE: u64 = 50;
+/// The longest time for a usual rate. A longer one would show another time of day.
+const USUAL_MAX_S: u64 = 2 * HOUR_S;
 /// Requests have stopped once this many should have come. By chance, that happens to one gap in
 /// 3,000.
 const OVERDUE_REQUESTS: f64 = 8.0;
 /// The bounds for the gap after which requests have stopped. Buckets and reports blur each end of a
 /// gap by a step. Half an hour without a success is a pause at any rate.
 const PAUSE_S: Range<u64> = 2 * STEP_S..30 * MINUTE_S;
-/// Chance exceeds this many standard deviations once in 700 times.
-const SURE_DEVIATIONS: f64 = 3.0;
 
 /// The buckets that have requests, in their order.
 #[derive(Default)]
@@ -164,8 +162,8 @@ impl Series {
     /// The time that shows how often requests usually came. It ends with the last of them before
     /// `end_s`.
     pub(super) fn usual(&self, end_s: u64) -> Range<u64> {
-        let time = self.stretch(self.end_before(end_s), USUAL_REQUESTS, USUAL_S.start);
-        let from_s = time.start.max(time.end.saturating_sub(USUAL_S.end));
+        let time = self.stretch(self.end_before(end_s), SAMPLE, MINUTE_S);
+        let from_s = time.start.max(time.end.saturating_sub(USUAL_MAX_S));
         self.first_from(from_s).unwrap_or(time.end)..time.end
     }
 
@@ -187,16 +185,7 @@ impl Series {
     /// finding.
     pub(super) fn still_comes(&self, at_s: u64) -> bool {
         let came_within_a_minute = self.end_before(at_s + 1) + MINUTE_S >= at_s + STEP_S;
-        came_within_a_minute || !self.is_overdue(at_s, USUAL_S.end)
-    }
-
-    /// Whether requests came more often in `busy` than in `quiet`, by more than chance.
-    pub(super) fn is_surely_higher(&self, busy: &Range<u64>, quiet: &Range<u64>) -> bool {
-        // At one rate, each request falls into `busy` with this probability, so their number there
-        // is binomial.
-        let share = seconds(busy) / (seconds(busy) + seconds(quiet));
-        let expected = share * (self.sum(busy) + self.sum(quiet)) as f64;
-        self.sum(busy) as f64 > expected + SURE_DEVIATIONS * (expected * (1.0 - share)).sqrt()
+        came_within_a_minute || !self.is_overdue(at_s, USUAL_MAX_S)
     }
 }
 

@@ -13,16 +13,16 @@ use latchkey_state::endpoint::GatewaySeen;
 use latchkey_state::statistics::{Width, WorkerActivity};
 
 use super::Evidence;
-use super::measures::{CALM_SUCCESSES, ENOUGH, has_fallen};
-use super::series::{MINUTE_S, STEP_S, Series};
+use super::measures::ENOUGH;
+use super::series::{MINUTE_S, SAMPLE, STEP_S, Series};
 use super::traffic::Traffic;
 use crate::monitoring::fleet::REMOVED_AFTER_S;
 use crate::monitoring::gateways::without_successor;
 
 /// A worker is silent once three of its regular calls (signs of life) are missing.
 const SILENT_AFTER_S: u64 = 3 * SIGN_OF_LIFE_EVERY_S + STEP_S;
-/// Heavy traffic varies by more than chance, so a smaller fall says nothing.
-const FALLEN_SHARE: f64 = 0.1;
+/// A fall of successes counts from this share on. Smaller ones happen for no reason.
+const FALLEN_SHARE: f64 = 0.25;
 
 pub(crate) struct Silent<'a> {
     pub(crate) namespace: &'a str,
@@ -95,23 +95,23 @@ fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
         || clients.any(|own| own.total() >= ENOUGH && ends_with_gateway(&own))
 }
 
-/// Whether `successes` have been fewer throughout a gateway's `silence` than before it.
+/// Whether `successes` have been fewer throughout a gateway's `silence` than in as long a time
+/// before it, and at least [`SAMPLE`] are missing.
 fn has_lasting_fall(successes: &Series, silence: &Range<u64>) -> bool {
-    // A fall must have begun at once, unlike the end of the day, and must still last. If so, the
-    // whole silence is evidence against chance.
-    let usual = successes.usual(silence.start);
-    let first = silence.start..silence.end.min(silence.start + usual.end - usual.start);
-    let latest = successes.stretch(silence.end, CALM_SUCCESSES, MINUTE_S);
-    let is_lower_than = |before: Range<u64>| {
-        let fallen_rate = (1.0 - FALLEN_SHARE) * successes.rate(&before);
-        successes.rate(&first) < fallen_rate
-            && successes.rate(&latest) < fallen_rate
-            && has_fallen(successes, &before, silence, FALLEN_SHARE)
-    };
+    let Some(first_s) = successes.first_from(0) else { return false };
+    let length_s = silence.end.saturating_sub(silence.start);
 
-    // Traffic may have begun in the middle of the first bucket, and the gateway may have stopped in
-    // the middle of the last. Such a bucket hides a fall, so also compare without each of them.
-    let starts = [usual.start, usual.start + STEP_S];
-    let ends = [silence.start, silence.start - STEP_S];
-    starts.into_iter().any(|start_s| ends.into_iter().any(|end_s| is_lower_than(start_s..end_s)))
+    // Traffic may have begun in the middle of its first bucket, and the gateway has stopped in the
+    // middle of its last. Such a bucket would hide a fall.
+    let end_s = silence.start - STEP_S;
+    let usual_rate = successes.rate(&(end_s.saturating_sub(length_s).max(first_s + STEP_S)..end_s));
+    let missing = usual_rate * length_s as f64 - successes.sum(silence) as f64;
+
+    // A fall must have begun at once, unlike the end of the day, and must still last.
+    let usual = successes.usual(silence.start);
+    let beginning = silence.start..silence.end.min(silence.start + usual.end - usual.start);
+    let latest = successes.stretch(silence.end, SAMPLE, MINUTE_S);
+    let is_low = |time| successes.rate(time) <= (1.0 - FALLEN_SHARE) * usual_rate;
+
+    missing >= SAMPLE as f64 && is_low(silence) && is_low(&beginning) && is_low(&latest)
 }

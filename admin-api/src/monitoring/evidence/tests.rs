@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use latchkey_api::results::RequestResult::{
-    Abandoned, ClientUnknown, KeyMissing, KeyReused, Replayed, RuleChanged,
+    Abandoned, ClientUnknown, KeyMissing, KeyReused, Replayed, RequestInProgress, RuleChanged,
 };
 use latchkey_state::statistics::Statistic::{
     Declined, Failures, NotDone, ReExecutions, RefusedByService, Result, Succeeded, Unknown,
@@ -167,11 +167,46 @@ fn a_caller_that_never_succeeded_counts_once_unless_the_rule_never_did() {
 }
 
 #[test]
-fn declines_are_urgent_if_they_rise_sharply_or_nobody_succeeds() {
+fn declines_are_a_note_if_they_rise_and_urgent_if_nobody_succeeds() {
     let level = |shop: Shop, minutes| shop.with(minutes, CUSTOMERS, 5, &[Declined]).level(13);
     assert_eq!(level(healthy_until(13), 0..13), None);
-    assert_eq!(level(healthy_until(13), 10..13), Some(Urgent));
+    assert_eq!(level(healthy_until(13), 10..13), Some(Note));
     assert_eq!(level(healthy_until(5), 0..13), Some(Urgent));
+}
+
+#[test]
+fn a_rise_shows_the_ratio_of_the_day_before_it() {
+    let shop = healthy_until(60).with(0..5, "shop", 1, &[RefusedByService]);
+    let traffic = shop.with(57..60, "shop", 5, &[RefusedByService]).traffic();
+    let failing = traffic.rules["payments"].failing(START_S + 60 * 60).unwrap();
+    let before = failing.before.unwrap();
+    assert_eq!((failing.level, failing.failed, before.bad, before.good), (Note, 90, 30, 3_420));
+}
+
+#[test]
+fn a_share_that_is_high_all_day_gets_a_note_only_once_it_has_tripled() {
+    for what in [RefusedByService, Declined, Result(RequestInProgress)] {
+        let usual = || healthy_until(120).with(0..120, "shop", 3, &[what]);
+        let level = |more| usual().with(118..120, "shop", more, &[what]).level(120);
+        assert_eq!([level(0), level(5), level(7)], [None, None, Some(Note)], "{what:?}");
+    }
+}
+
+#[test]
+fn what_may_be_harmless_is_urgent_only_if_it_has_replaced_all_successes() {
+    for what in [RefusedByService, Declined, Result(RequestInProgress), Result(KeyMissing)] {
+        let level = |successes, others| {
+            let shop = healthy_until(30)
+                .with(0..30, "shop", 1, &[what])
+                .with(30..35, "shop", successes, &[Succeeded])
+                .with(30..35, "shop", others, &[what]);
+            shop.under_a_fixed_name().level(35)
+        };
+        assert_eq!(level(0, 10), Some(Urgent), "{what:?}");
+        assert_eq!(level(1, 9), Some(Note), "{what:?} next to a few successes");
+        assert_ne!(level(0, 1), Some(Urgent), "{what:?} goes on at night");
+        assert_ne!(level(0, 3), Some(Urgent), "{what:?} is far rarer than successes were");
+    }
 }
 
 #[test]
@@ -208,7 +243,7 @@ fn a_fifth_of_a_slow_clients_payments_is_found_although_that_takes_hours() {
 }
 
 #[test]
-fn a_few_lost_names_get_a_note_before_their_rise_is_sure() {
+fn a_few_lost_names_get_a_note_if_they_are_new() {
     let shop = healthy_until(20).with(1..20, "", 1, &[Result(ClientUnknown)]);
     assert_eq!(shop.level(20), Some(Note));
 }
@@ -226,7 +261,7 @@ fn everyday_declines_are_not_named_as_the_cause_of_errors() {
 #[test]
 fn under_one_name_for_all_callers_only_what_no_bot_can_cause_is_urgent() {
     for (what, level) in
-        [(&FAULT[..], Urgent), (&[RefusedByService], Act), (&[Result(KeyMissing)], Note)]
+        [(&FAULT[..], Urgent), (&[RefusedByService], Note), (&[Result(KeyMissing)], Note)]
     {
         let shop = healthy_until(13).with(10..13, "shop", 3, what).under_a_fixed_name();
         assert_eq!(shop.level(13), Some(level), "{what:?}");
@@ -251,10 +286,17 @@ fn a_strangers_errors_count_if_they_take_the_place_of_successes() {
 fn misses_count_if_they_take_the_place_of_successes_and_are_no_gets() {
     let level = |shop: Shop, request| shop.with_misses(10..20, request, 5).level(20);
     let half = healthy_until(10).with(10..20, "shop", 5, &[Succeeded]);
-    assert_eq!(level(half, "PUT /payments"), Some(Urgent));
+    assert_eq!(level(half, "PUT /payments"), Some(Note));
+    assert_eq!(level(healthy_until(10), "PUT /payments"), Some(Urgent));
     assert_eq!(level(healthy_until(5), "PUT /payments"), Some(Urgent), "on the next morning");
     assert_eq!(level(healthy_until(20), "PUT /payments"), Some(Note));
     assert_eq!(level(healthy_until(10), "GET /payments"), None);
+}
+
+#[test]
+fn misses_are_urgent_if_successes_end_within_15_minutes_of_their_start() {
+    let level = |minute| healthy_until(minute).with_misses(10..40, "PUT /payments", 5).level(40);
+    assert_eq!([level(24), level(27)], [Some(Urgent), Some(Note)]);
 }
 
 #[test]
@@ -355,14 +397,14 @@ fn denied_successes_are_urgent_if_they_go_on_or_if_their_retries_fail_too() {
 }
 
 #[test]
-fn declines_under_a_fixed_name_stay_urgent_when_a_partial_incident_becomes_total() {
-    for (first_declines, later_declines) in [(40, 100), (120, 30)] {
+fn declines_under_a_fixed_name_need_a_person_when_a_partial_incident_becomes_total() {
+    for (first_declines, later_declines, level) in [(40, 100, Urgent), (120, 30, Act)] {
         let shop = Shop::default()
             .with(0..30, "shop", 100, &[Succeeded])
             .with(30..31, "shop", 60, &[Succeeded])
             .with(30..31, "shop", first_declines, &[Declined])
             .with(31..36, "shop", later_declines, &[Declined]);
-        assert_eq!(shop.under_a_fixed_name().level(36), Some(Urgent), "{first_declines}");
+        assert_eq!(shop.under_a_fixed_name().level(36), Some(level), "{first_declines}");
     }
 }
 
@@ -410,8 +452,16 @@ fn a_bot_under_a_fixed_name_hides_no_incident_that_follows_it() {
                 .with_bot(minutes.clone(), gap_s, declines);
             let traffic = shop.under_a_fixed_name().traffic();
             let failing = traffic.rules["payments"].failing(START_S + 130 * 60).unwrap();
-            let since_minute = (failing.since_s - START_S) / 60;
-            assert_eq!((failing.level, since_minute), (Urgent, 120), "{bot}, {hit} of 10");
+            let expected = match (bot, hit) {
+                ("one burst" | "goes on", 10) => Urgent,
+                (_, 10) => Act,
+                _ => Note,
+            };
+            assert_eq!(
+                (failing.level, failing.leading),
+                (expected, Declined),
+                "{bot}, {hit} of 10"
+            );
         }
     }
 }
@@ -425,8 +475,8 @@ fn an_incident_behind_a_bot_ends_when_customers_succeed_although_the_bot_goes_on
             .with_bot(110..minute, 10, 20)
             .under_a_fixed_name()
     };
-    assert_eq!(shop(130).level(130), Some(Urgent));
-    assert_ne!(shop(135).level(135), Some(Urgent));
+    assert_eq!(shop(130).level(130), Some(Act));
+    assert_eq!(shop(135).level(135), Some(Note));
     assert_ne!(shop(200).level(200), Some(Urgent), "in the night after it");
 }
 
@@ -435,7 +485,7 @@ fn a_bot_that_paused_hides_no_incident_of_its_own_average_size() {
     // The bot's two bursts in the last minute are as many declines as a minute of the incident has.
     let shop =
         healthy_until(120).with(120..130, "shop", 10, &[Declined]).with_bot(110..120, 30, 30);
-    assert_eq!(shop.under_a_fixed_name().level(130), Some(Urgent));
+    assert_eq!(shop.under_a_fixed_name().level(130), Some(Act));
 }
 
 #[test]
@@ -466,22 +516,22 @@ fn an_incident_ends_although_the_bot_that_hid_it_returns_or_grows() {
 }
 
 #[test]
-fn a_partial_incident_stays_urgent_when_the_bot_that_hid_it_stops() {
+fn a_partial_incident_stays_a_note_when_the_bot_that_hid_it_stops() {
     let shop = healthy_until(120).with(120..180, "shop", 5, &[Succeeded, Declined]);
-    assert_eq!(shop.with_bot(110..130, 10, 4).under_a_fixed_name().level(180), Some(Urgent));
+    assert_eq!(shop.with_bot(110..130, 10, 4).under_a_fixed_name().level(180), Some(Note));
 }
 
 #[test]
-fn a_partial_incident_behind_a_bot_stays_urgent_while_traffic_grows() {
+fn a_partial_incident_behind_a_bot_stays_a_note_while_traffic_grows() {
     let shop = healthy_until(120)
         .with(120..130, "shop", 5, &[Succeeded, Declined])
         .with(130..150, "shop", 12, &[Succeeded, Declined])
         .with_bot(118..119, 60, 300);
-    assert_eq!(shop.under_a_fixed_name().level(150), Some(Urgent));
+    assert_eq!(shop.under_a_fixed_name().level(150), Some(Note));
 }
 
 #[test]
-fn a_change_of_a_bot_is_no_incident_unless_it_fits_the_fall_of_successes() {
+fn a_bot_that_changes_as_successes_fall_pages_nobody() {
     let shop = |before, after| {
         Shop::default().with(0..120, "shop", before, &[Succeeded]).with(
             120..130,

@@ -5,7 +5,7 @@
 //! of ten minutes, which are then joined.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::Sums;
@@ -136,11 +136,7 @@ impl Summary for AllTraffic {
                     client.successes.collapse();
                     client.counts.values_mut().for_each(Series::collapse);
                 });
-                for mut client in dropped {
-                    // A stranger may be a scanner, so it counts once, as in the present.
-                    if client.successes.total() == 0 {
-                        client.counts.values_mut().for_each(|series| *series = series.latest(1));
-                    }
+                for client in dropped {
                     join_all(&mut rule.dropped_clients.counts, &client.counts);
                 }
             }
@@ -175,17 +171,27 @@ fn possible_successes(sums: &Sums) -> u64 {
 }
 
 impl RuleTraffic {
-    /// The rule's successes first, and then, if `with_clients` is set, those of each of its largest
-    /// clients.
+    /// The statistics that any of its clients has.
+    pub(super) fn kinds(&self) -> impl Iterator<Item = Statistic> {
+        let kinds = self.clients.values().flat_map(|client| client.counts.keys().copied());
+        BTreeSet::from_iter(kinds).into_iter()
+    }
+
+    /// The `failures` of all clients together, and of each.
+    pub(super) fn count(
+        &self,
+        failures: impl Fn(&Client) -> Series,
+    ) -> (Series, Vec<(&Client, Series)>) {
+        let clients = self.clients.values().filter(|client| !client.counts.is_empty());
+        let by_client: Vec<_> = clients.map(|client| (client, failures(client))).collect();
+        (Series::sum_of(by_client.iter().map(|(_, own)| own)), by_client)
+    }
+
+    /// The successes of each of its largest clients.
     ///
     /// A client that has sent only one burst is left out, because the end of a burst is no sign of
     /// trouble.
-    pub(super) fn successes(&self, with_clients: bool) -> Vec<&Series> {
-        let mut all = vec![&self.successes];
-        if !with_clients {
-            return all;
-        }
-
+    pub(super) fn successes_of_regular_clients(&self) -> Vec<&Series> {
         let mut of_clients = Vec::new();
         for client in self.clients.values() {
             let usual = client.successes.usual(u64::MAX);
@@ -195,8 +201,8 @@ impl RuleTraffic {
             }
         }
         of_clients.sort_by_key(|successes| Reverse(successes.total()));
-        all.extend(of_clients.into_iter().take(DETAILED_MAX));
-        all
+        of_clients.truncate(DETAILED_MAX);
+        of_clients
     }
 }
 

@@ -2,7 +2,7 @@
 //! from `/pay` to `/v2/pay`.
 //!
 //! A *miss* is a request that passed unguarded. Scanners cause misses all day, so misses are urgent
-//! only if they have replaced the successes of a rule, or of one of its clients.
+//! only if they have replaced all successes of a rule, or of one of its clients.
 //!
 //! A miss's kind names the rule that came closest, or [`NO_RULE`] if none did. It also says with
 //! `may_pay` whether the request could be a payment.
@@ -13,9 +13,9 @@ use latchkey_core::request::misses::Reason;
 use latchkey_state::statistics::{MissKind, NO_RULE};
 
 use super::Level;
-use super::measures::{ENOUGH, Rise, rise};
+use super::measures::{ENOUGH, new_today, only_bad, replacement, rise, slow_replacement};
 use super::series::Series;
-use super::traffic::Traffic;
+use super::traffic::{RuleTraffic, Traffic};
 
 /// A rise of misses that operators should hear of.
 pub(crate) struct Unguarded<'a> {
@@ -49,23 +49,14 @@ impl Traffic {
             // Misses that came close to no rule may have slipped out of any.
             let is_near = |name: &str| kind.rule == name || kind.rule == NO_RULE;
             for (rule, traffic) in self.rules.iter().filter(|(name, _)| is_near(name)) {
-                // Otherwise the misses are probably a scanner's requests.
-                let may_be_customers = kind.may_pay && (kind.rule == *rule || is_all_idle);
-
-                // Possible payments may all come from one client that has changed its path. So
-                // they are also compared with the successes of each large client.
-                let with_clients = kind.may_pay && misses.still_comes(now_s);
-                let successes = traffic.successes(with_clients);
-
-                let risen = rise(&misses, &successes, may_be_customers, now_s);
-                if let Some(Rise { level, since_s }) = risen {
+                // An idle rule says nothing about other paths, as long as another rule works.
+                let may_be_own = kind.rule == *rule || is_all_idle;
+                if let Some((level, since_s)) = judge(&misses, kind, traffic, may_be_own, now_s) {
                     let requests = misses.since(since_s);
                     found.push(Unguarded { level, rule, kind, request, since_s, requests });
                 }
             }
         }
-
-        found.retain(|miss| miss.level == Level::Urgent || miss.kind.may_pay);
         found
     }
 
@@ -81,4 +72,39 @@ impl Traffic {
         }
         misses
     }
+}
+
+/// How serious these `misses` are for `rule`, and when they began. They `may_be_own` if they can be
+/// the rule's requests even though they did not begin just as its successes ended.
+fn judge(
+    misses: &Series,
+    kind: &MissKind,
+    rule: &RuleTraffic,
+    may_be_own: bool,
+    now_s: u64,
+) -> Option<(Level, u64)> {
+    if let Some(since_s) = replacement(misses, &rule.successes, now_s) {
+        return Some((Level::Urgent, since_s));
+    }
+    let is_unrelated = rule.successes.has_stopped(now_s) && !may_be_own;
+    if !kind.may_pay || is_unrelated || !misses.still_comes(now_s) {
+        return None;
+    }
+
+    if let Some(since_s) = slow_replacement(misses, &rule.successes, now_s) {
+        return Some((Level::Urgent, since_s));
+    }
+    // One client may have changed its path.
+    for successes in rule.successes_of_regular_clients() {
+        if let Some(since_s) = replacement(misses, successes, now_s) {
+            return Some((Level::Urgent, since_s));
+        }
+    }
+
+    // A rule with misses and no success at all has a note of its own.
+    rule.successes.last()?;
+    let since_s = rise(misses, &rule.successes, now_s)
+        .or_else(|| new_today(misses, &rule.successes, now_s))
+        .or_else(|| only_bad(misses, &rule.successes, now_s))?;
+    Some((Level::Note, since_s))
 }

@@ -18,10 +18,10 @@ use latchkey_state::statistics::{NO_RULE, Statistic, Width};
 use super::findings::{OUTAGES, line, of_rule, since};
 use super::rules::{MISSES, explain, of_request};
 use super::{Facts, overload};
-use crate::monitoring::evidence::failing::Failing;
-use crate::monitoring::evidence::measures::{ENOUGH, FAILING_SHARE};
+use crate::monitoring::evidence::measures::{ENOUGH, FAILING_SHARE, Mix};
 use crate::monitoring::evidence::not_done::DeniedSuccesses;
 use crate::monitoring::evidence::recovery::Recovery;
+use crate::monitoring::evidence::summary::Failing;
 use crate::monitoring::evidence::unguarded::Unguarded;
 use crate::monitoring::evidence::{Level, RECENT_MINUTES, Series};
 
@@ -307,7 +307,7 @@ fn failures(rule: &str, failing: &Failing<'_>, status: Option<u16>, succeeded: u
         None if failing.is_4xx => "your service's 4xx".to_owned(),
         None => got.to_owned(),
     };
-    let text = format!(
+    let mut text = format!(
         "{} of {}{} did not succeed since {}, mostly {got}{}",
         count(failing.failed),
         many(failing.failed + succeeded, "request"),
@@ -315,6 +315,9 @@ fn failures(rule: &str, failing: &Failing<'_>, status: Option<u16>, succeeded: u
         clock(failing.since_s),
         named(" for the client", failing.client),
     );
+    if let Some(Mix { bad, good }) = failing.before {
+        text += &format!(". Before that, it was {} of {}", count(bad), count(bad + good));
+    }
     since(failing.since_s, line(FindingKind::Errors, text, page, remedy))
 }
 

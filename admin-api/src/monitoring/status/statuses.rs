@@ -14,7 +14,7 @@ use super::Facts;
 use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
-use crate::monitoring::evidence::failing::Failing;
+use crate::monitoring::evidence::summary::Failing;
 use crate::monitoring::evidence::{Evidence, RECENT_MINUTES};
 
 /// How many requests of a rule got one 4xx in one minute.

@@ -28,13 +28,15 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::Errors => (
             "[Requests fail](status.md#payments-that-stop-succeeding). The finding names the \
-            leading error, and a client that has most of the failures.",
+             leading error, and a client that has most of the failures. A partial rise of your \
+             service's 4xx, of declines or of stopped duplicates is only a note.",
             "Follow the remedy of that error. The finding ends when the requests succeed again, or \
              no longer come.",
         ),
         FindingKind::Unguarded => (
-            "[Misses](status.md#missed-requests) have taken the place of a rule's guarded \
-             requests. The finding names the reason and the path.",
+            "[Misses](status.md#missed-requests) have taken the place of all guarded requests of \
+             a rule or a client. The finding names the reason and the path. New misses next to \
+             guarded requests are only a note.",
             "Let the rule guard these requests, unless they are safe to repeat. The finding also \
              ends when they stop.",
         ),
