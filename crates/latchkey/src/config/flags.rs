@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
-use super::settings::all_rows;
-use super::table::{self, Kind, Row};
+use super::table::{self, Kind, Row, all_rows};
 
 /// The settings on the command line, by name.
 #[derive(Clone, Debug, Default)]

@@ -12,7 +12,7 @@ use toml::Spanned;
 use super::ConfigError;
 use super::flags::Flags;
 use super::prepared::{self, Prepared};
-use super::table::{self, Kind, REMOVED, Row, SETTINGS};
+use super::table::{self, Kind, REMOVED, Row, SETTINGS, all_rows};
 
 /// Variables of the environment.
 pub type Variables = BTreeMap<String, String>;
@@ -38,10 +38,6 @@ fn is_unknown_variable(name: &str) -> bool {
     let is_other_variable = table::OTHER_VARIABLES.iter().any(|(other, _)| *other == suffix);
     let is_setting = all_rows().any(|row| variable(row.name) == name);
     !is_of_kubernetes && !is_other_variable && !is_setting
-}
-
-pub(super) fn all_rows() -> impl Iterator<Item = Row> {
-    SETTINGS.iter().chain(REMOVED).copied()
 }
 
 /// The settings that you have set. A flag overrides a variable, and a variable overrides the file.

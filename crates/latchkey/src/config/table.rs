@@ -351,6 +351,11 @@ table! {
     };
 }
 
+/// All settings, also the removed ones.
+pub(super) fn all_rows() -> impl Iterator<Item = Row> {
+    SETTINGS.iter().chain(REMOVED).copied()
+}
+
 /// The variables that other commands and gateways read, or that hold secrets. Each name follows
 /// `LATCHKEY_`, and has its text for the manual.
 pub(crate) const OTHER_VARIABLES: [(&str, &str); 9] = [

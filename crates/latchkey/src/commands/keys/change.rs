@@ -25,12 +25,12 @@ use latchkey_core::record::REST_US;
 
 use super::find::{Selection, Which};
 use super::key_table::table;
-use super::{details, dry_run, find, groups};
+use super::{details, find, groups};
 use crate::commands::shared::arguments::{ChangeArguments, named};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::Table;
-use crate::commands::shared::terminal;
+use crate::commands::shared::{previewed, terminal};
 use crate::output::{outcome_word, print, print_aside, print_json};
 use crate::text;
 use crate::text::short;
@@ -116,11 +116,12 @@ impl Wanted {
                 .retain(|doubt| doubts.success.contains(doubt) && doubts.failure.contains(doubt));
         }
 
-        let names: Vec<_> = kinds(&remaining).into_iter().map(DoubtKind::name).collect();
-        if names.is_empty() {
+        let kinds = kinds(&remaining);
+        if kinds.is_empty() {
             return Ok(None);
         }
-        let how = if names == [DoubtKind::StillWorking.name()] { "" } else { "name one key and " };
+        let how = if kinds == [DoubtKind::StillWorking] { "" } else { "name one key and " };
+        let names: Vec<_> = kinds.into_iter().map(DoubtKind::name).collect();
         Ok(Some(format!(
             "A doubt speaks against this. Nothing was changed. If you are sure, {how}add \
              --despite {}.",
@@ -209,7 +210,7 @@ pub(super) fn change_keys(
 
     print_aside(&describe(&client, &keys, now_us)?);
     if let Some(previewed) = &wanted.previewed {
-        dry_run::ensure_previewed(&keys, previewed)?;
+        ensure_previewed(&keys, previewed)?;
     }
     wanted.refuse_early(&client, &keys, change)?;
     print_aside(&format!("{}{preview_end}\n", plan(&keys, wanted.action, wanted.force)));
@@ -222,6 +223,17 @@ pub(super) fn change_keys(
     let results = send_in_chunks(&client, wanted, &keys, &reason, change)?;
     report(&results, change.server.json);
     ensure_done(wanted.action, &results)
+}
+
+/// Fails unless `keys` are those of the preview that has printed the digest `previewed`.
+fn ensure_previewed(keys: &[KeySummary], previewed: &str) -> Result<(), Failure> {
+    let current = digest(keys.iter());
+    if previewed == current { Ok(()) } else { Err(previewed::outdated(&current)) }
+}
+
+/// What `--dry-run` prints for `--previewed`.
+pub(super) fn digest<'a>(keys: impl Iterator<Item = &'a KeySummary>) -> String {
+    previewed::digest_of_keys(keys.map(Selected::of))
 }
 
 /// Whether the key's next retry would run, and no attempt counts as having had an effect. Under

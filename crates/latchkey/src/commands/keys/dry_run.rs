@@ -2,11 +2,10 @@
 //! command that releases these keys and no others.
 
 use latchkey_api::keys::doubts::DoubtKind;
-use latchkey_api::keys::operations::Selected;
 use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_api::keys::{KeyQuery, KeySummary};
 
-use super::change::{Wanted, describe, plan, select};
+use super::change::{Wanted, describe, digest, plan, select};
 use super::find::{Selection, Which};
 use super::groups;
 use crate::commands::shared::arguments::ChangeArguments;
@@ -72,14 +71,4 @@ fn print_commands(
         let command = groups::release_command(&of_period, &change.server);
         print_aside(&format!("  {command}{force}{despite} --previewed {}\n", digest(keys)));
     }
-}
-
-/// Fails unless `keys` are those of the preview that has printed the digest `previewed`.
-pub(super) fn ensure_previewed(keys: &[KeySummary], previewed: &str) -> Result<(), Failure> {
-    let current = digest(keys.iter());
-    if previewed == current { Ok(()) } else { Err(previewed::outdated(&current)) }
-}
-
-fn digest<'a>(keys: impl Iterator<Item = &'a KeySummary>) -> String {
-    previewed::digest_of_keys(keys.map(Selected::of))
 }
