@@ -3,7 +3,8 @@
 //!
 //! Such a file writes equal neighbouring cells or rows once, with a number of repeats. Calamine,
 //! the library for Excel files, would fill in all repeats first: gigabytes for a file of a few
-//! hundred bytes.
+//! hundred bytes. It would also show a sheet that is hidden by its own attribute, or by the parent of
+//! its style.
 
 use std::collections::HashMap;
 
