@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::super::world::World;
+use super::formats::zip;
 use super::{choices, held, preview, try_preview};
 
 const BODY: &str = r#"{"amount": {amount}, "payer": "{payer}"}"#;
@@ -124,13 +125,18 @@ async fn an_invalid_file_or_template_is_rejected_with_its_cause() {
     }
 }
 
-/// A zip file's entry `content.xml`, which declares no size if it is deflated.
-fn entry(content: &[u8], is_deflated: bool) -> Vec<u8> {
-    let (method, size) =
-        if is_deflated { (8, 0) } else { (0, u32::try_from(content.len()).unwrap()) };
-    let start = [0, 0, 0, 0, method, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-    let sizes = size.to_le_bytes().repeat(2);
-    [b"PK\x03\x04", &start[..], &sizes, &[11, 0, 0, 0], b"content.xml", content].concat()
+/// A zip file whose entry `path` has the `deflated` content, and declares `size` for it.
+fn with_entry(path: &str, deflated: &[u8], size: u32) -> Vec<u8> {
+    let mut file = zip(&[(path.to_owned(), "-".repeat(deflated.len()))]);
+    let content = 30 + path.len();
+    let directory = content + deflated.len();
+    file[content..directory].copy_from_slice(deflated);
+    // The entry's header and the directory both have its method, and its size 14 bytes later.
+    for method in [8, directory + 10] {
+        file[method] = 8;
+        file[method + 14..method + 18].copy_from_slice(&size.to_le_bytes());
+    }
+    file
 }
 
 #[tokio::test]
@@ -141,7 +147,7 @@ async fn a_small_file_cannot_cost_much_memory() {
             "<table:table><table:table-row table:number-rows-repeated='{rows}'><table:table-cell \
              table:number-columns-repeated='{columns}'>{text}</table:table-cell></table:table-row></table:table>"
         );
-        entry(xml.as_bytes(), false)
+        zip(&[("content.xml".to_owned(), xml)])
     };
     // The letter a, 82 million times.
     let bomb = [
@@ -150,7 +156,9 @@ async fn a_small_file_cannot_cost_much_memory() {
     ]
     .concat();
     for (file, cause) in [
-        (entry(&bomb, true), "when it is unpacked"),
+        (with_entry("content.xml", &bomb, 82_560_000), "when it is unpacked"),
+        (with_entry("content.xml", &bomb, 1_000), "larger than its declared"),
+        (with_entry("_rels/.rels", &bomb, 1_000), "larger than its declared"),
         (repeated(1, u64::MAX, "a"), "more than 256 columns"),
         (repeated(u64::MAX, 90, &"a".repeat(10_000)), "too many cells"),
         (b"1\n".repeat(101_000), "more than 100,000 lines"),

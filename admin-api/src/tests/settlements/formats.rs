@@ -1,8 +1,10 @@
 //! Writes the same cells as CSV, xlsx and ods.
 
 use std::fmt::Write as _;
+use std::io::{Cursor, Write as _};
 
-use flate2::Crc;
+use zip::write::SimpleFileOptions;
+use zip::{CompressionMethod, ZipWriter};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {
@@ -96,27 +98,11 @@ fn ods(sheets: &[Sheet<'_>]) -> Vec<u8> {
 
 /// An archive of paths and their contents, without compression.
 pub(super) fn zip(files: &[(String, String)]) -> Vec<u8> {
-    let short = |number: usize| u16::try_from(number).unwrap().to_le_bytes();
-    let long = |number: usize| u32::try_from(number).unwrap().to_le_bytes();
-    let (mut entries, mut directory) = (Vec::new(), Vec::new());
+    let options = SimpleFileOptions::default().compression_method(CompressionMethod::Stored);
+    let mut archive = ZipWriter::new(Cursor::new(Vec::new()));
     for (path, content) in files {
-        let mut checksum = Crc::new();
-        checksum.update(content.as_bytes());
-        let version_flags_method_and_time = [20, 0, 0, 0, 0, 0, 0, 0, 33, 0];
-        let header = [
-            &version_flags_method_and_time[..],
-            &checksum.sum().to_le_bytes(),
-            &long(content.len()),
-            &long(content.len()),
-            &short(path.len()),
-            &short(0),
-        ]
-        .concat();
-        let (offset, path) = (long(entries.len()), path.as_bytes());
-        directory.extend([&b"PK\x01\x02\x14\0"[..], &header, &[0; 10], &offset, path].concat());
-        entries.extend([&b"PK\x03\x04"[..], &header, path, content.as_bytes()].concat());
+        archive.start_file(path, options).unwrap();
+        archive.write_all(content.as_bytes()).unwrap();
     }
-    let (count, size, start) = (short(files.len()), long(directory.len()), long(entries.len()));
-    [&entries[..], &directory, b"PK\x05\x06\0\0\0\0", &count, &count, &size, &start, &short(0)]
-        .concat()
+    archive.finish().unwrap().into_inner()
 }

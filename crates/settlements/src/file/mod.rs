@@ -13,6 +13,7 @@ use latchkey_api::settlements::FILE_BYTES_MAX;
 
 use crate::error::{FileError, too_large};
 
+mod archive;
 mod cells;
 pub(crate) mod encoding;
 mod excel;
@@ -24,7 +25,6 @@ mod text;
 pub(crate) mod time;
 mod value;
 pub(crate) mod words;
-mod zip;
 
 pub use cells::RECORDS_BYTES_MAX;
 use cells::{CELL_BYTES, CellWriter, Content, Format, TABLE_BYTES_MAX};
@@ -107,8 +107,8 @@ fn read_any_format(
 ) -> Result<Format, FileError> {
     if bytes.starts_with(excel::XLS_START) {
         excel::read_xls(bytes, writer)?;
-    } else if bytes.starts_with(zip::ENTRY) {
-        let archive = zip::Archive::open(bytes)?;
+    } else if bytes.starts_with(archive::ZIP_START) {
+        let mut archive = archive::Archive::open(bytes)?;
         // Both ods and xlsx files are ZIP archives. Only ods has `content.xml`.
         if let Some(content) = archive.unpack("content.xml")? {
             ods::read(&content, &archive.unpack("styles.xml")?.unwrap_or_default(), writer)?;
