@@ -100,8 +100,8 @@ fn filters_before_and_after<'a>(
     (0..before.len().max(after.len())).map(|at| [nth(&before, at), nth(&after, at)]).collect()
 }
 
-/// The distinct lists of filters on the routes of the rules that use `header`. Empty if the document
-/// does not have these routes.
+/// The distinct lists of filters on the routes of the rules that use `header`. Empty if the
+/// document does not have these routes.
 fn on_routes<'a>(
     version: &'a Version<'a>,
     guard: &Guard<'a>,

@@ -6,8 +6,8 @@
 //! mistake here is an error and never a damaged file.
 //!
 //! Serialising with serde would lose comments and anchors. `yamlpatch` 1.34 fails this folder's
-//! tests: it cannot insert before a list item or append to a JSON list, and a change through an alias
-//! changes the anchor too. We have not tried `yaml-edit`.
+//! tests: it cannot insert before a list item or append to a JSON list, and a change through an
+//! alias changes the anchor too. We have not tried `yaml-edit`.
 
 mod aliases;
 mod change;

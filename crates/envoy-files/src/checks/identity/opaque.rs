@@ -54,7 +54,7 @@ pub(super) fn cannot_set<'a>(filter: &Filter<'a>, routes: &[Route<'a>], header: 
                 && !of_routes.iter().any(replaces_service)
         }
         "Lua" => {
-            // Without code of its own, the filter may get some from a route that is not in this file.
+            // Without code of its own, the filter may get some from a route in another file.
             !Script::new([&config]).is_empty()
                 && Script::new(of_routes.iter().chain([&config])).writes(header) == Answer::No
         }
