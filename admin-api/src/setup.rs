@@ -7,12 +7,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
 use latchkey_api::access::Role;
 use latchkey_api::overview::setup::{SeenConfiguration, ServerSetup, Setup};
-use latchkey_core::time::{DAY_US, MINUTE_US};
+use latchkey_core::time::{DAY, MINUTE, StoreTime};
 use latchkey_state::endpoint::{Endpoint, Gateways};
 use latchkey_state::stores::StoreRisk;
 use latchkey_state::tables::{RowChange, Table};
@@ -27,7 +28,7 @@ use crate::secrets::random::random;
 use crate::{Signer, parse_token, token_texts};
 
 /// How long the store remembers the time of the last backup.
-const BACKUP_NOTE_KEPT_US: u64 = 90 * DAY_US;
+const BACKUP_NOTE_KEPT: Duration = Duration::from_hours(90 * 24);
 
 /// The entries share the collection of accounts, whose readers ask only for their own names.
 const COLLECTION: Collection = Collection::Accounts;
@@ -51,21 +52,21 @@ pub async fn note_server(
     mut server: ServerSetup,
 ) -> Result<(), StoreError> {
     let now = driver.moment().now;
-    server.seen_at_us = now.0;
-    server.configurations = configurations(endpoint.gateways(), now.0);
+    server.seen_at_us = now;
+    server.configurations = configurations(endpoint.gateways(), now);
     server.token_checksum = endpoint.token_checksum();
     server.secret_checksum = signer.checksum();
 
     let renew = |row: Option<Vec<ServerSetup>>, _| {
         let mut all = vec![server.clone()];
         for other in row.unwrap_or_default() {
-            let is_live = other.seen_at_us.abs_diff(now.0) < MINUTE_US;
+            let is_live = other.seen_at_us.distance(now) < MINUTE;
             if other.id != server.id && is_live {
                 all.push(other);
             }
         }
         all.truncate(SERVERS_MAX);
-        (Some(RowChange::Put(all, Kept::Until(now.plus(MINUTE_US)))), ())
+        (Some(RowChange::Put(all, Kept::Until(now.plus(MINUTE)))), ())
     };
     Table::new(driver.side_data(), COLLECTION).update(SERVERS, renew).await?;
 
@@ -76,20 +77,21 @@ pub async fn note_server(
 }
 
 /// The configurations that this server's gateways use, the most recently seen first.
-fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
+fn configurations(gateways: &Gateways, now: StoreTime) -> Vec<SeenConfiguration> {
     let mut by_name = BTreeMap::<_, SeenConfiguration>::new();
     for worker in gateways.list() {
-        let started_at_us = now_us.saturating_sub(worker.first_seen.elapsed().as_micros() as u64);
-        let seen_at_us = now_us.saturating_sub(worker.last_seen.elapsed().as_micros() as u64);
+        let started_at = now.minus(worker.first_seen.elapsed());
+        let seen_at = now.minus(worker.last_seen.elapsed());
         let namespace = worker.namespace;
         let hash = worker.configuration_hash;
 
         // A configuration has the latest start and the latest call among its workers.
         let name = (namespace.clone(), hash.clone());
-        let seen = SeenConfiguration { namespace, hash, started_at_us, seen_at_us };
+        let seen =
+            SeenConfiguration { namespace, hash, started_at_us: started_at, seen_at_us: seen_at };
         let latest = by_name.entry(name).or_insert(seen);
-        latest.started_at_us = latest.started_at_us.max(started_at_us);
-        latest.seen_at_us = latest.seen_at_us.max(seen_at_us);
+        latest.started_at_us = latest.started_at_us.max(started_at);
+        latest.seen_at_us = latest.seen_at_us.max(seen_at);
     }
 
     let mut all: Vec<SeenConfiguration> = by_name.into_values().collect();
@@ -104,7 +106,7 @@ fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
 /// If the store cannot be written.
 pub async fn note_backup(driver: &Driver) -> Result<(), StoreError> {
     let now = driver.moment().now;
-    times(driver).put(BACKUP, &now.0, Kept::Until(now.plus(BACKUP_NOTE_KEPT_US))).await
+    times(driver).put(BACKUP, &now.0, Kept::Until(now.plus(BACKUP_NOTE_KEPT))).await
 }
 
 /// Whether `other` sees what `one` writes.
@@ -114,13 +116,13 @@ pub async fn note_backup(driver: &Driver) -> Result<(), StoreError> {
 pub async fn is_same_store(one: &Driver, other: &Driver) -> Result<bool, StoreError> {
     let name = Name(random());
     let now = one.moment().now;
-    times(one).put(name, &now.0, Kept::Until(now.plus(DAY_US))).await?;
+    times(one).put(name, &now.0, Kept::Until(now.plus(DAY))).await?;
     let is_seen = times(other).get(name).await?.is_some();
     times(one).delete(name).await?;
     Ok(is_seen)
 }
 
-/// The entries that hold only a time, in µs.
+/// The entries that hold only a time.
 fn times(driver: &Driver) -> Table<u64> {
     Table::new(driver.side_data(), COLLECTION)
 }
@@ -139,7 +141,7 @@ pub(crate) async fn show(
     let servers = Table::<Vec<ServerSetup>>::new(driver.side_data(), COLLECTION);
     let times = times(driver);
 
-    let (servers, backup_at_us, space, was_notified, has_operator) = tokio::try_join!(
+    let (servers, backup_at, space, was_notified, has_operator) = tokio::try_join!(
         servers.get(SERVERS),
         times.get(BACKUP),
         // Redis does not tell a user who may not call `INFO`.
@@ -154,14 +156,14 @@ pub(crate) async fn show(
     }
     let risks = driver.store_risks();
     Ok(Json(Setup {
-        now_us: driver.moment().now.0,
+        now_us: driver.moment().now,
         servers,
         used_bytes: space.used,
         free_bytes: space.limit.map(|limit| limit.free),
         is_nearly_full: space.limit.is_some_and(|limit| limit.free < limit.capacity / 10),
         is_memory_only: risks.contains(&StoreRisk::MemoryOnly),
         evicts_keys: risks.iter().any(|risk| matches!(risk, StoreRisk::Evicts(_))),
-        backup_at_us,
+        backup_at_us: backup_at.map(StoreTime),
         was_notified,
         has_operator,
     }))

@@ -5,6 +5,7 @@
 //!
 //! | modules | job | must not know |
 //! |---|---|---|
+//! | [`time`] | Has the type of the worker's times. | the host |
 //! | [`metric`] | Names the filter's metrics. | the host |
 //! | [`responses`] | Makes the response that a client gets for each verdict, with the details of errors. | the host |
 //! | [`request`] | Decides whether a request passes, is rejected or is guarded, and who its client is. | the host |
@@ -32,6 +33,7 @@ pub mod filter;
 pub mod metric;
 pub mod request;
 pub mod responses;
+pub mod time;
 
 #[cfg(target_arch = "wasm32")]
 mod shell;

@@ -2,9 +2,12 @@
 //!
 //! Each kind of fault is off in most runs, so that one kind does not hide what another one finds.
 
+use std::time::Duration;
+
 use fastrand::Rng;
-use latchkey_core::questions::PATIENCE_US;
+use latchkey_core::questions::PATIENCE;
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::time::micros;
 use latchkey_core::transition::Safeguard;
 use latchkey_fuzz::envoy::{Manner, Setup};
 use serde_json::json;
@@ -19,7 +22,7 @@ pub(crate) const EPOCH_US: u64 = 1_800_000_000 * SECOND;
 pub(crate) const BUSY_US: u64 = 60 * SECOND;
 
 /// Long enough that keys become overdue.
-const LONG_SILENCE_US: u64 = PATIENCE_US + 3 * BUSY_US;
+const LONG_SILENCE_US: u64 = micros(PATIENCE) + 3 * BUSY_US;
 
 pub(crate) const STATE_TIMEOUT_US: u64 = 500 * MS;
 pub(crate) const EXECUTE_TIMEOUT_US: u64 = 14 * SECOND;

@@ -2,6 +2,7 @@
 //! outcome.
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_core::time::StoreTime;
 
 use crate::http::problem::{ApiError, ApiResult};
 use crate::{Actor, Admin, audit};
@@ -43,7 +44,7 @@ pub(crate) async fn audited_as<T, E: Into<ApiError>>(
     let intent = log.append(std::slice::from_ref(&entry)).await?.pop();
     let changed = change.await.map_err(Into::into)?;
     let at_us = driver.moment().now.0;
-    let outcome = AuditEntry { phase: Phase::Outcome, intent, at_us, ..entry };
+    let outcome = AuditEntry { phase: Phase::Outcome, intent, at_us: StoreTime(at_us), ..entry };
     if let Err(error) = log.append(&[outcome]).await {
         tracing::error!(intent, %error, "an outcome may be missing in the audit log");
     }

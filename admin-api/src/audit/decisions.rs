@@ -12,7 +12,7 @@ use axum::response::Response;
 use latchkey_api::Named as _;
 use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, Phase};
 use latchkey_api::keys::doubts;
-use latchkey_core::time::HOUR_US;
+use latchkey_core::time::{HOUR_US, StoreTime};
 
 use super::CHUNK;
 use super::download::{self, Parts};
@@ -152,7 +152,7 @@ fn result(entry: &AuditEntry) -> &'static str {
 
 /// The file must not hide that an entry exists.
 fn unreadable_line(number: u64) -> String {
-    let time = date_and_time(number);
+    let time = date_and_time(StoreTime(number));
     let why = "This entry is damaged, or a newer version wrote it. Run `latchkey audit verify`.";
     let mut cells = vec![time.as_str(), "", "", "", "unreadable", why];
     cells.resize(Decisions::COLUMNS.len(), "");

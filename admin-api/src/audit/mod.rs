@@ -49,7 +49,7 @@ const SCAN_STEP: usize = 4 * CHUNK;
 pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
     AuditEntry {
         number: 0,
-        at_us: driver.moment().now.0,
+        at_us: driver.moment().now,
         phase: Phase::Intent,
         intent: None,
         action: action.into(),

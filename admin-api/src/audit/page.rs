@@ -37,7 +37,7 @@ impl Page {
             return None;
         }
         self.groups.iter().position(|group| {
-            let pause_us = group.oldest_us.saturating_sub(entry.at_us);
+            let pause_us = group.oldest_us.saturating_sub(entry.at_us.0);
             pause_us < PAUSE_US && is_same_command(&self.entries[group.index], entry)
         })
     }
@@ -51,7 +51,7 @@ impl Page {
 
         let index = self.group_of(&entry).unwrap_or_else(|| self.begin_group(&entry));
         let group = &mut self.groups[index];
-        group.oldest_us = entry.at_us;
+        group.oldest_us = entry.at_us.0;
         let latest = &mut self.entries[group.index];
         latest.bulk_change = Some(format!("{}-{}", entry.number, latest.number));
 
@@ -74,7 +74,7 @@ impl Page {
     fn begin_group(&mut self, entry: &AuditEntry) -> usize {
         let index = self.entries.len();
         self.entries.push(entry.clone());
-        self.groups.push(Group { index, oldest_us: entry.at_us, keys: HashSet::new() });
+        self.groups.push(Group { index, oldest_us: entry.at_us.0, keys: HashSet::new() });
         self.groups.len() - 1
     }
 }

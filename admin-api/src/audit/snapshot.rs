@@ -69,7 +69,7 @@ impl Snapshot {
         let logged_tokens = snapshot.read_entries(driver, &mut progress).await?;
         for token in tokens {
             if !logged_tokens.contains(&token.id) {
-                snapshot.unlogged_tokens_us.push(token.created_at_us);
+                snapshot.unlogged_tokens_us.push(token.created_at_us.0);
             }
         }
 

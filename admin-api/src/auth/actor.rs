@@ -6,6 +6,7 @@
 
 use latchkey_api::access::Role;
 use latchkey_api::problem::Code;
+use latchkey_core::time::StoreTime;
 
 use super::Proof;
 use super::scope::Scope;
@@ -28,7 +29,7 @@ pub struct Actor {
     /// The signature of their token, if they have one.
     token_signature: Option<Signature>,
     /// When their token expires, in µs since the Unix epoch.
-    pub(crate) expires_at_us: Option<u64>,
+    pub(crate) expires_at: Option<StoreTime>,
     /// The IP address.
     pub(crate) address: String,
     /// The request's id.
@@ -43,7 +44,7 @@ impl Actor {
             is_signed,
             proof: None,
             token_signature: None,
-            expires_at_us: None,
+            expires_at: None,
             address: String::new(),
             request: String::new(),
         }
@@ -142,7 +143,7 @@ impl From<Token> for Actor {
         Self {
             proof: Some(Proof::Token(token.info.id)),
             token_signature: Some(token.signature),
-            expires_at_us: token.info.expires_at_us,
+            expires_at: token.info.expires_at_us,
             ..Self::new(token.info.name, rights, token.signature.is_valid())
         }
     }

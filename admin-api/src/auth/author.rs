@@ -6,9 +6,9 @@
 //! with a session: you can sign out while your settlement runs.
 
 use std::io;
-use std::time::Duration;
 
 use latchkey_api::access::Role;
+use latchkey_core::time::StoreTime;
 use latchkey_state::Driver;
 
 use super::{Access, Actor, FRESH, Proof, is_in_doubt, names};
@@ -25,7 +25,7 @@ pub(crate) struct Author<'a> {
     /// `None` in what 0.3.0 has stored.
     pub(crate) proof: Option<&'a Proof>,
     /// When they started it, in µs since the Unix epoch.
-    pub(crate) since_us: u64,
+    pub(crate) since: StoreTime,
 }
 
 impl Access {
@@ -42,8 +42,8 @@ impl Access {
         // The server caches the tokens for `FRESH`, so it may lack a new one. But only new work can
         // have a new token. Old work gets no second look, so that a list with a thousand links of a
         // revoked token does not read the tokens a thousand times.
-        let age_us = driver.moment().now.0.saturating_sub(author.since_us);
-        if Duration::from_micros(age_us) > 2 * FRESH {
+        let age = driver.moment().now.since(author.since);
+        if age > 2 * FRESH {
             return Ok(None);
         }
         self.refresh_tokens(driver).await;
@@ -80,13 +80,13 @@ impl Access {
     async fn author_by_name(
         &self,
         driver: &Driver,
-        Author { name, since_us, .. }: Author<'_>,
+        Author { name, since, .. }: Author<'_>,
     ) -> ApiResult<Option<Actor>> {
         let mut rights = Vec::new();
         let mut is_signed = false;
         for token in self.tokens(driver).await? {
             // A new token with the same name must not revive the work of a stolen one.
-            let existed = token.info.created_at_us <= since_us;
+            let existed = token.info.created_at_us <= since;
             // A token is in doubt if the store has lost data, and with it perhaps a revocation.
             if token.info.name == name && existed && !is_in_doubt(driver, &token) {
                 is_signed |= token.signature.is_valid();

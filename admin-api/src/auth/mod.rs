@@ -115,8 +115,8 @@ impl Access {
         }
 
         let Some(token) = found else { return Ok(None) };
-        if let Some(end_us) = token.expired_at_us(driver.moment().now) {
-            let end = crate::time_text::rfc3339(end_us);
+        if let Some(expired_at) = token.expired_at(driver.moment().now) {
+            let end = crate::time_text::rfc3339(expired_at);
             let why = format!(
                 "This token expired on {end}. Create a new one on the server with `latchkey token \
                  create`."
@@ -241,7 +241,7 @@ impl Access {
     async fn tokens(&self, driver: &Driver) -> Result<Vec<Token>, ApiError> {
         let mut tokens = self.all_tokens(driver).await?;
         let now = driver.moment().now;
-        tokens.retain(|token| token.expired_at_us(now).is_none());
+        tokens.retain(|token| token.expired_at(now).is_none());
         Ok(tokens)
     }
 
@@ -284,7 +284,7 @@ fn find_by_digest(tokens: Vec<Token>, digest: &str) -> Option<Token> {
 /// Whether the store has lost data since the token was created, so that its revocation may be lost
 /// too. `latchkey token confirm` ends that.
 fn is_in_doubt(driver: &Driver, token: &Token) -> bool {
-    token.info.created_at_us < driver.doubts_tokens_before_us()
+    token.info.created_at_us < driver.doubts_tokens_before()
 }
 
 fn digest_hex(text: &str) -> String {

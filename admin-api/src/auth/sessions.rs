@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
-use latchkey_state::collections::SESSION_IDLE_US;
+use latchkey_state::collections::SESSION_IDLE;
 use latchkey_state::tables::{Encoding, Json, RowChange, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use parking_lot::Mutex;
@@ -42,8 +42,8 @@ pub(crate) struct Sessions(Mutex<HashMap<Name, Session>>);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Session {
     proof: Proof,
-    ends_at_us: u64,
-    used_at_us: u64,
+    ends_at_us: StoreTime,
+    used_at_us: StoreTime,
     /// From where the user signed in.
     #[serde(default)]
     address: String,
@@ -58,7 +58,7 @@ struct Session {
 pub(crate) struct Listed {
     pub(crate) name: Name,
     pub(crate) proof: Proof,
-    pub(crate) used_at_us: u64,
+    pub(crate) used_at: StoreTime,
     pub(crate) address: String,
 }
 
@@ -86,8 +86,8 @@ impl Sessions {
         let now = driver.moment().now;
         let session = Session {
             proof,
-            ends_at_us: now.plus(us(life)).0,
-            used_at_us: now.0,
+            ends_at_us: now.plus(life),
+            used_at_us: now,
             address: address.to_owned(),
             name: hex::encode(&name(&id).0),
             is_signed: true,
@@ -119,12 +119,12 @@ impl Sessions {
             let Some(session) = session.filter(|session| session.is_open(moment.now)) else {
                 return (None, None);
             };
-            let is_write_due = moment.now >= StoreTime(session.used_at_us).plus(us(WRITE_INTERVAL));
+            let is_write_due = moment.now >= session.used_at_us.plus(WRITE_INTERVAL);
             if use_of == Use::Check || !is_write_due {
                 return (None, Some(session));
             }
 
-            let session = Session { used_at_us: moment.now.0, ..session };
+            let session = Session { used_at_us: moment.now, ..session };
             (Some(RowChange::Put(session.clone(), Kept::Listed)), Some(session))
         });
 
@@ -161,8 +161,8 @@ impl Sessions {
     pub(crate) async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
         let mut open = Vec::new();
         for (name, session) in table(driver, &Signer::default()).rows(usize::MAX).await? {
-            let Session { proof, used_at_us, address, .. } = session;
-            open.push(Listed { name, proof, used_at_us, address });
+            let Session { proof, used_at_us: used_at, address, .. } = session;
+            open.push(Listed { name, proof, used_at, address });
         }
         Ok(open)
     }
@@ -182,7 +182,7 @@ impl Sessions {
 
 impl Session {
     fn end(&self) -> StoreTime {
-        StoreTime(self.ends_at_us).min(StoreTime(self.used_at_us).plus(SESSION_IDLE_US))
+        self.ends_at_us.min(self.used_at_us.plus(SESSION_IDLE))
     }
 
     fn is_open(&self, now: StoreTime) -> bool {
@@ -209,10 +209,6 @@ impl Encoding<Session> for SignedJson<'_> {
 
 fn table<'a>(driver: &Driver, signer: &'a Signer) -> Table<Session, SignedJson<'a>> {
     Table::with_encoding(driver.side_data(), Collection::Sessions, SignedJson(signer))
-}
-
-fn us(time: Duration) -> u64 {
-    time.as_secs() * 1_000_000
 }
 
 /// The id itself is not stored.

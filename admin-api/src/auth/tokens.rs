@@ -54,8 +54,8 @@ pub struct Token {
 
 impl Token {
     /// When it expired, in µs since the Unix epoch, if it has.
-    pub(super) fn expired_at_us(&self, now: StoreTime) -> Option<u64> {
-        self.info.expires_at_us.filter(|end_us| *end_us <= now.0)
+    pub(super) fn expired_at(&self, now: StoreTime) -> Option<StoreTime> {
+        self.info.expires_at_us.filter(|end| *end <= now)
     }
 
     pub(super) fn rights(&self) -> Rights {
@@ -69,7 +69,7 @@ impl Token {
     pub fn listed(self, signer: &Signer, now: StoreTime) -> TokenInfo {
         // Only tokens that can record or open responses need a valid signature.
         let needs_secret = self.info.role == Role::Operator || self.info.may_see_bodies;
-        let warning = if self.expired_at_us(now).is_some() {
+        let warning = if self.expired_at(now).is_some() {
             Some(TokenWarning::Expired)
         } else if needs_secret && signer.has_secret() {
             match self.signature {
@@ -130,8 +130,8 @@ pub async fn create(
         role,
         may_see_bodies,
         namespaces,
-        created_at_us: now.0,
-        expires_at_us: life.map(|life| now.plus(life.as_secs() * 1_000_000).0),
+        created_at_us: now,
+        expires_at_us: life.map(|life| now.plus(Duration::from_secs(life.as_secs()))),
         warning: None,
     };
     let digest = hex::encode(&digest(secret.as_bytes()));
@@ -153,8 +153,8 @@ async fn make_room(driver: &Driver) -> Result<(), TokenError> {
     for (id, text) in &stored {
         // An unreadable token counts, because a newer version may have written it.
         let token = parse(id, text, &Signer::default()).ok();
-        if let Some(end_us) = token.and_then(|token| token.expired_at_us(now)) {
-            expired.push((end_us, id));
+        if let Some(end) = token.and_then(|token| token.expired_at(now)) {
+            expired.push((end, id));
         }
     }
 

@@ -60,7 +60,7 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
                 &format!("{attempt} Run by {}.", record.gateway),
             )];
             // The record has only the lease's end. The last renewal was one lease before that.
-            let renewed = StoreTime(lease_until.0.saturating_sub(record.terms.lease_us));
+            let renewed = lease_until.minus(record.terms.lease);
             if renewed > *claimed_at {
                 all.push(entry(renewed, What::Renewed, "The lease was renewed."));
             }
@@ -125,7 +125,7 @@ fn happening(
     detail: &str,
 ) -> Happening {
     Happening {
-        at_us: at.0,
+        at_us: at,
         what: what.into(),
         execution: Some(hex::encode(&execution.0)),
         fence: Some(fence.0),

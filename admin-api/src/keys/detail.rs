@@ -2,13 +2,14 @@
 //! decision), and its proposal (a change that waits for a second operator).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Path, State};
 use latchkey_api::audit::Phase;
 use latchkey_api::keys::{Happening, KeyDetail};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::time::{MINUTE_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
 use latchkey_state::reports::replayed_keys::KeyReplays;
 
@@ -24,8 +25,8 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::questions::history;
 use crate::{Actor, Admin, audit};
 
-/// A margin for the delay between an event and its entry in the audit log, in µs.
-const WRITTEN_LATE_US: u64 = MINUTE_US;
+/// A margin for the delay between an event and its entry in the audit log.
+const WRITTEN_LATE: Duration = Duration::from_mins(1);
 
 /// Get a key by its identity
 #[utoipa::path(
@@ -48,7 +49,7 @@ pub(super) async fn detail(
 ) -> ApiResult<KeyDetail> {
     let record = visible_record(admin, actor, identity).await?;
     let first_used_at = tries::first_used_at(&record);
-    let operator_actions = operator_actions(admin, &identity, first_used_at.0).await?;
+    let operator_actions = operator_actions(admin, &identity, first_used_at).await?;
 
     let (blocked, replays) = tokio::try_join!(
         admin.endpoint.conflicts().of_key(&admin.driver, identity),
@@ -56,7 +57,7 @@ pub(super) async fn detail(
     )?;
     // `blocked` counts rejected retries. An earlier, deleted key may have had the same identity, so
     // ignore counts that ended before this key's first use.
-    let blocked = if blocked.last_at_us >= first_used_at.0 { blocked } else { Default::default() };
+    let blocked = if blocked.last_at_us >= first_used_at { blocked } else { Default::default() };
 
     let mut proposal = proposal::read(admin, identity, &record).await?;
     // Only those who could record a proposal's response see it: operators of this namespace whose
@@ -76,7 +77,7 @@ pub(super) async fn detail(
     }
     Ok(KeyDetail {
         replays: replays.map(|replays| replays.count),
-        last_replayed_at_us: replays.and_then(|replays| replays.last_at).map(|at| at.0),
+        last_replayed_at_us: replays.and_then(|replays| replays.last_at),
         proposal,
         doubts: doubts::of_key(admin, &actor.sees(), identity, &record).await,
         ..detail
@@ -97,10 +98,10 @@ async fn replays(
 async fn operator_actions(
     admin: &Admin,
     identity: &Identity,
-    created_at_us: u64,
+    created_at: StoreTime,
 ) -> ApiResult<Vec<Happening>> {
-    let since_us = created_at_us.saturating_sub(WRITTEN_LATE_US);
-    let mut entries = audit::about_key(admin, identity, since_us).await?;
+    let since = created_at.minus(WRITTEN_LATE);
+    let mut entries = audit::about_key(admin, identity, since.0).await?;
     entries.retain(|entry| entry.phase == Phase::Outcome);
     Ok(entries.into_iter().map(happening).collect())
 }

@@ -18,6 +18,7 @@ use latchkey_api::keys::requests::LeftOutByPath;
 use latchkey_api::keys::stuck_groups::stuck_groups;
 use latchkey_api::keys::{Cause, KeyQuery, KeyState, KeySummary, SortBy};
 use latchkey_core::http::syntax::plain_host;
+use latchkey_core::time::StoreTime;
 
 use super::open::{WaitingKeys, open_keys, urgency};
 use crate::Admin;
@@ -59,7 +60,7 @@ pub(crate) async fn list(
     };
 
     let mut keys: Vec<_> =
-        all.iter().copied().filter(|key| matches(key, &query, open.now_us)).collect();
+        all.iter().copied().filter(|key| matches(key, &query, open.now)).collect();
     keys.sort_unstable_by(|a, b| {
         let order = order(a, b, query.sort).then_with(|| urgency(a).cmp(&urgency(b)));
         if query.reverse == Some(true) { order.reverse() } else { order }
@@ -72,18 +73,18 @@ pub(crate) async fn list(
     let start = (page - 1) * limit;
     Ok(Json(KeyPage {
         total: keys.len(),
-        groups: groups(&all, &query, open.now_us),
+        groups: groups(&all, &query, open.now),
         stuck_groups,
         stuck_groups_total,
-        left_out_by_path: left_out_by_path(&all, &query, open.now_us),
+        left_out_by_path: left_out_by_path(&all, &query, open.now),
         keys: keys.iter().skip(start).take(limit).copied().cloned().collect(),
         more: open.more,
-        now_us: admin.driver.moment().now.0,
+        now_us: admin.driver.moment().now,
     }))
 }
 
-pub(super) fn check_period(from_us: Option<u64>, until_us: Option<u64>) -> ApiResult<()> {
-    if from_us.unwrap_or(0) > until_us.unwrap_or(u64::MAX) {
+pub(super) fn check_period(from: Option<StoreTime>, until: Option<StoreTime>) -> ApiResult<()> {
+    if from.unwrap_or(StoreTime(0)) > until.unwrap_or(StoreTime(u64::MAX)) {
         return Err(ApiError::unprocessable("The time ends before it begins. Swap both times."));
     }
     Ok(())
@@ -110,8 +111,8 @@ const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
     }
 }
 
-fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
-    let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
+fn matches(key: &KeySummary, query: &KeyQuery, now: StoreTime) -> bool {
+    let age_s = now.since(key.created_at_us).as_secs();
     query.state.is_none_or(|state| key.state == state)
         && query.in_flight.is_none_or(|wanted| (key.state != KeyState::Retryable) == wanted)
         && query.stuck.is_none_or(|stuck| key.stuck == stuck)
@@ -129,8 +130,8 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
 
 fn matches_last_attempt(key: &KeySummary, query: &KeyQuery) -> bool {
     let request = RequestLine::parse(&key.request);
-    query.from_us.is_none_or(|from_us| key.attempt_at_us >= from_us)
-        && query.until_us.is_none_or(|until_us| key.attempt_at_us <= until_us)
+    query.from_us.is_none_or(|from| key.attempt_at_us >= from)
+        && query.until_us.is_none_or(|until| key.attempt_at_us <= until)
         && query.status.is_none_or(|status| key.error_status() == Some(status))
         && query.earlier_unknown.is_none_or(|wanted| key.earlier_unknown == wanted)
         && query.host.as_ref().is_none_or(|host| is_host(host, &key.host))
@@ -143,13 +144,13 @@ pub(super) fn is_host(typed: &str, stored: &str) -> bool {
     plain_host(typed.as_bytes()) == stored.as_bytes()
 }
 
-fn left_out_by_path(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> LeftOutByPath {
+fn left_out_by_path(all: &[&KeySummary], query: &KeyQuery, now: StoreTime) -> LeftOutByPath {
     let any_path = KeyQuery { path: None, ..query.clone() };
     let mut left_out = LeftOutByPath::default();
     for key in all {
         let request = RequestLine::parse(&key.request);
         if request.compare_path(query.path.as_deref()) == PathMatch::WordForId
-            && matches(key, &any_path, now_us)
+            && matches(key, &any_path, now)
         {
             left_out.add(request.path);
         }
@@ -174,17 +175,17 @@ fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {
 
 /// Counts the keys for each value of four filters. Each count ignores its own filter: with `rule=a`
 /// you still see how many keys rule `b` has.
-fn groups(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> Groups {
+fn groups(all: &[&KeySummary], query: &KeyQuery, now: StoreTime) -> Groups {
     let without_cause = KeyQuery { cause: None, ..query.clone() };
     let without_rule = KeyQuery { rule: None, ..query.clone() };
     let without_client = KeyQuery { client: None, ..query.clone() };
     let without_gateway = KeyQuery { gateway: None, ..query.clone() };
 
     Groups {
-        causes: group_by(all, &without_cause, now_us, |key| key.cause.map(|cause| cause.name())),
-        rules: group_by(all, &without_rule, now_us, |key| Some(&key.rule)),
-        clients: group_by(all, &without_client, now_us, |key| Some(&key.client)),
-        gateways: group_by(all, &without_gateway, now_us, |key| Some(&key.gateway)),
+        causes: group_by(all, &without_cause, now, |key| key.cause.map(|cause| cause.name())),
+        rules: group_by(all, &without_rule, now, |key| Some(&key.rule)),
+        clients: group_by(all, &without_client, now, |key| Some(&key.client)),
+        gateways: group_by(all, &without_gateway, now, |key| Some(&key.gateway)),
     }
 }
 
@@ -192,11 +193,11 @@ fn groups(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> Groups {
 fn group_by(
     all: &[&KeySummary],
     query: &KeyQuery,
-    now_us: u64,
+    now: StoreTime,
     name_of: fn(&KeySummary) -> Option<&str>,
 ) -> Vec<Group> {
     let mut counts = HashMap::<_, usize>::new();
-    let keys = all.iter().copied().filter(|key| matches(key, query, now_us));
+    let keys = all.iter().copied().filter(|key| matches(key, query, now));
     for name in keys.filter_map(name_of) {
         *counts.entry(name).or_default() += 1;
     }

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::statistics::Open;
+use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
 use latchkey_state::driver::ReadLimits;
 use parking_lot::Mutex;
@@ -64,7 +65,7 @@ pub(crate) struct OpenKeys {
     /// Whether the store has more.
     pub(crate) more: bool,
     /// The store's time.
-    pub(crate) now_us: u64,
+    pub(crate) now: StoreTime,
     /// The numbers of all keys that were read, by namespace.
     counted: BTreeMap<String, Open>,
     /// Whether the store has keys that were not even counted.
@@ -230,7 +231,7 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
             }
             let open = counted.entry(key.namespace.clone()).or_default();
             open.needs_person += u64::from(view.needs_person(record));
-            count(open, &key, view.moment.now.0);
+            count(open, &key, view.moment.now);
             keys.push(key);
         }
 
@@ -256,7 +257,7 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
         keys,
         other_proposed,
         more: has_dropped_keys || has_unread_keys,
-        now_us: admin.driver.moment().now.0,
+        now: admin.driver.moment().now,
         counted,
         has_unread_keys,
         began,
@@ -266,7 +267,7 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
 
 /// Stuck keys first, the oldest at the top. No two keys are equal, so pages never overlap.
 pub(crate) fn urgency(key: &KeySummary) -> (Reverse<bool>, u64, &str) {
-    (Reverse(key.stuck), key.created_at_us, &key.identity)
+    (Reverse(key.stuck), key.created_at_us.0, &key.identity)
 }
 
 /// Cuts `keys` down to the [`KEYS_MAX`] most urgent, in any order. Returns whether it dropped any.
@@ -279,14 +280,14 @@ fn keep_most_urgent(keys: &mut Vec<KeySummary>) -> bool {
     true
 }
 
-fn count(open: &mut Open, key: &KeySummary, now_us: u64) {
+fn count(open: &mut Open, key: &KeySummary, now: StoreTime) {
     open.stuck += u64::from(key.stuck);
     open.needs_approval += u64::from(key.proposed_by.is_some());
 
     let Some(state) = key.state.known() else { return };
     match state {
         KeyState::InProgress => {
-            let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
+            let age_s = now.since(key.created_at_us).as_secs();
             open.oldest_in_progress_s = open.oldest_in_progress_s.max(Some(age_s));
             open.in_progress += 1;
         }

@@ -24,7 +24,7 @@ pub(super) fn shown(record: &Record, moment: Moment) -> Vec<OrderTry> {
     for (tried, number) in tries.into_iter().zip(1..) {
         shown.push(OrderTry {
             number,
-            created_at_us: tried.created_at.0,
+            created_at_us: tried.created_at,
             upstream_key: tried.upstream_key().to_owned(),
             // A fence identifies an attempt, and rises with each. Show the try's highest.
             fence: tried.attempts.iter().map(|attempt| attempt.fence).fold(tried.fence, Ord::max).0,

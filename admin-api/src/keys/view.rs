@@ -8,6 +8,8 @@
 //! A key is *stuck* if it needs an operator's decision. A *session* is a record that lets one
 //! request of a user run at a time. In *trial mode*, the server asks, but answers change no key.
 
+use std::time::Duration;
+
 use latchkey_api::keys::{
     Cause, Happening, KeyDetail, KeyState, KeySummary, SentKey, StoredResponse,
 };
@@ -15,9 +17,9 @@ use latchkey_api::questions::KeyQuestions;
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::Standing;
-use latchkey_core::questions::{AskedRule, AskedRules, PATIENCE_US};
+use latchkey_core::questions::{AskedRule, AskedRules, PATIENCE};
 use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
-use latchkey_core::time::MINUTE_US;
+use latchkey_core::time::{StoreTime, micros};
 use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
 use latchkey_state::statistics::is_probably_status_only;
@@ -33,26 +35,26 @@ const FINGERPRINT_DIGITS: usize = 16;
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) moment: Moment,
-    /// An execution in progress for longer is stuck, in µs.
-    stuck_after_us: u64,
+    /// An execution in progress for longer is stuck.
+    stuck_after: Duration,
     /// The addresses for questions, by rule.
     asked: &'a AskedRules,
 }
 
 impl<'a> View<'a> {
     pub(crate) fn now(admin: &'a Admin) -> Self {
-        let stuck_after_us =
-            u64::try_from(admin.settings.stuck_after.as_micros()).unwrap_or(u64::MAX);
         Self {
             moment: admin.driver.moment(),
-            stuck_after_us,
+            stuck_after: admin.settings.stuck_after,
             asked: &admin.settings.webhooks.asked,
         }
     }
 
     pub(crate) fn state(&self, record: &Record) -> KeyState {
         match &record.state {
-            State::InProgress { .. } if self.lease_left_us(record) == Some(0) => KeyState::Lost,
+            State::InProgress { .. } if self.lease_left(record) == Some(Duration::ZERO) => {
+                KeyState::Lost
+            }
             State::InProgress { .. } => KeyState::InProgress,
             State::Completed { .. } => KeyState::Completed,
             State::Retryable { .. } if record.has_used_all_attempts() => KeyState::Exhausted,
@@ -63,7 +65,7 @@ impl<'a> View<'a> {
 
     /// How long the running request keeps its claim without a renewal. 0 means that its gateway is
     /// lost, and `None` that no request is in progress.
-    fn lease_left_us(&self, record: &Record) -> Option<u64> {
+    fn lease_left(&self, record: &Record) -> Option<Duration> {
         let until = record.lease_until(self.moment.resumed_at)?;
         Some(until.since(self.moment.now))
     }
@@ -128,7 +130,7 @@ impl<'a> View<'a> {
             (OnAmbiguous::Ask, Some(_)) => Some(format!(
                 "No answer has decided the key within {} minutes. Latchkey goes on asking once a \
                  minute.",
-                PATIENCE_US / MINUTE_US
+                PATIENCE.as_secs() / 60
             )),
             _ if questions.is_some_and(|questions| questions.next_at_us.is_some()) => Some(
                 "An operator has asked again, and Latchkey waits for the service's answer."
@@ -156,7 +158,7 @@ impl<'a> View<'a> {
             KeyState::Completed | KeyState::Retryable => false,
             // Such a session frees itself after a while.
             KeyState::InProgress if record.has_unseen_end(self.moment.now) => false,
-            KeyState::InProgress => self.moment.now.since(record.changed_at) > self.stuck_after_us,
+            KeyState::InProgress => self.moment.now.since(record.changed_at) > self.stuck_after,
         }
     }
 
@@ -196,7 +198,7 @@ impl<'a> View<'a> {
             label: subject.label.clone(),
             upstream_key: if subject.is_session() { "" } else { record.upstream_key() }.to_owned(),
             sent_keys: record.sent_keys().into_iter().map(sent_key).collect(),
-            frees_itself_at_us: record.has_unseen_end(now).then(|| record.session_ends_at().0),
+            frees_itself_at_us: record.has_unseen_end(now).then(|| record.session_ends_at()),
             request: subject.request.clone(),
             host: subject.request_host.clone(),
             request_id: subject.request_id.clone(),
@@ -217,23 +219,23 @@ impl<'a> View<'a> {
             proposal_id: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
             attempt: record.attempt,
-            attempt_at_us: record.attempt_began_at().0,
+            attempt_at_us: record.attempt_began_at(),
             earlier_unknown: record.earlier_attempt_may_have_acted(),
             sent: record.sent,
             attempts_max: record.terms.attempts_max,
             gateway: record.gateway.clone(),
             last_status: record.last_status(),
-            created_at_us: record.created_at.0,
-            changed_at_us: record.changed_at.0,
+            created_at_us: record.created_at,
+            changed_at_us: record.changed_at,
             expires_at_us: if record.subject.is_session() {
-                record.session_ends_at().0
+                record.session_ends_at()
             } else {
-                record.expires_at().0
+                record.expires_at()
             },
-            resolved_retention_us: record.resolved_retention_us(),
-            lease_left_us: self.lease_left_us(record),
-            listening_until_us: record.listening_at(now).map(|until| until.0),
-            may_run_until_us: may_run_until.map(|until| until.0),
+            resolved_retention_us: micros(record.resolved_retention()),
+            lease_left_us: self.lease_left(record).map(micros),
+            listening_until_us: record.listening_at(now),
+            may_run_until_us: may_run_until,
             fence: record.fence.0,
             revision: record.revision,
         }
@@ -275,10 +277,10 @@ impl<'a> View<'a> {
             questions,
             timeline,
             rejected_retries: blocked.retries,
-            last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
+            last_rejected_at_us: Some(blocked.last_at_us).filter(|at| *at > StoreTime(0)),
             mismatches: blocked.mismatches,
             differences: blocked.differences,
-            attempt_ended_by_us: record.attempt_ended_by().0,
+            attempt_ended_by_us: record.attempt_ended_by(),
             response: response(record),
             // The caller fills in the replays, the doubts and the proposal, which need further
             // reads.
@@ -286,7 +288,7 @@ impl<'a> View<'a> {
             last_replayed_at_us: None,
             doubts: latchkey_api::keys::doubts::KeyDoubts::default(),
             proposal: None,
-            now_us: self.moment.now.0,
+            now_us: self.moment.now,
         }
     }
 }

@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
@@ -15,7 +16,6 @@ use latchkey_api::audit::Action;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};
 use latchkey_api::statistics::Sums;
 use latchkey_core::budget::AccountId;
-use latchkey_core::time::MINUTE_US;
 use latchkey_state::StoreError;
 use latchkey_state::budgets::{KNOWN_MAX, Raise};
 use latchkey_state::statistics::{Counted, each};
@@ -196,8 +196,8 @@ pub(crate) async fn raise(
         return invalid(why.to_owned());
     }
 
-    let until_us = admin.driver.moment().now.0 + u64::from(minutes) * MINUTE_US;
-    let raise = Raise { per_s, until_us };
+    let until = admin.driver.moment().now.plus(Duration::from_mins(minutes.into()));
+    let raise = Raise { per_s, until_us: until };
     let what = match per_s {
         0 => format!("{rule}: raise ended"),
         _ => format!("{rule}: +{per_s}/s for {minutes} min"),
@@ -210,6 +210,6 @@ pub(crate) async fn raise(
     Ok(Json(shown(raise)))
 }
 
-const fn shown(Raise { per_s, until_us }: Raise) -> BudgetRaise {
-    BudgetRaise { per_s, until_us }
+const fn shown(Raise { per_s, until_us: until }: Raise) -> BudgetRaise {
+    BudgetRaise { per_s, until_us: until }
 }

@@ -13,6 +13,7 @@ use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::data_loss::{Acknowledge, StoreLoss, StoreStatus};
 use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_core::data_loss::{Cause, Loss};
+use latchkey_core::time::StoreTime;
 use latchkey_state::{Driver, StoreError};
 
 use crate::auth::Actor;
@@ -43,13 +44,11 @@ pub(crate) async fn show_store(
 pub(crate) async fn acknowledge_loss(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(Acknowledge { until_us, reason }, _memory_permit): Body<Acknowledge>,
+    Body(Acknowledge { until_us: until, reason }, _memory_permit): Body<Acknowledge>,
 ) -> ApiResult<Json<StoreStatus>> {
     // A loss concerns all namespaces, so the operator must have all.
     actor.check_everywhere()?;
-    Ok(Json(
-        acknowledge(&admin.driver, &admin.log, &actor, until_us, audit::reason(&reason)?).await?,
-    ))
+    Ok(Json(acknowledge(&admin.driver, &admin.log, &actor, until, audit::reason(&reason)?).await?))
 }
 
 /// Acknowledges the loss that ends at `until_us`, between two entries of the audit log.
@@ -57,7 +56,7 @@ pub async fn acknowledge(
     driver: &Driver,
     log: &AuditLog,
     actor: &Actor,
-    until_us: u64,
+    until: StoreTime,
     reason: &str,
 ) -> Result<StoreStatus, StoreError> {
     let entry = || AuditEntry {
@@ -66,7 +65,7 @@ pub async fn acknowledge(
     };
     let intent = log.append(&[entry()]).await?.pop();
 
-    driver.change_stamps(|stamp, _| stamp.acknowledge(until_us)).await?;
+    driver.change_stamps(|stamp, _| stamp.acknowledge(until)).await?;
     let status = status(driver).await?;
 
     // If a loss is left, the store has lost more than the operator saw.
@@ -88,6 +87,6 @@ pub fn loss_view(loss: &Loss) -> StoreLoss {
         Cause::Older => "The store went back to an earlier state",
         Cause::Other => "The store is another one than before",
     };
-    let Loss { from_us, until_us, stops_by_default, .. } = *loss;
-    StoreLoss { cause: cause.to_owned(), from_us, until_us, stops_by_default }
+    let Loss { from_us: from, until_us: until, stops_by_default, .. } = *loss;
+    StoreLoss { cause: cause.to_owned(), from_us: from, until_us: until, stops_by_default }
 }

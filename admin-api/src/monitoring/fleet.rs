@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use latchkey_core::time::{DAY_US, MINUTE_S, SECOND_US};
+use latchkey_core::time::MINUTE_S;
 use latchkey_state::endpoint::{GATEWAYS_MAX, GatewaySeen, Gateways, RevisionState, RuleModes};
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
@@ -26,7 +26,7 @@ pub(super) const REMOVED_AFTER_S: u64 = 15 * MINUTE_S;
 
 /// How long the entry stays after its last change. Even an empty entry tells an admin-only server
 /// that there were gateways, and that they are missing.
-const KEPT_US: u64 = 90 * DAY_US;
+const KEPT: Duration = Duration::from_hours(90 * 24);
 
 const GROUPS_MAX: usize = 64;
 
@@ -64,11 +64,11 @@ pub(crate) async fn share(driver: &Driver, gateways: &Gateways) -> Result<(), St
     let renew = |row: Option<Vec<Group>>, _| {
         let now = driver.moment().now;
         let stored = row.unwrap_or_default();
-        let groups = merged(stored.clone(), &own, now.0 / SECOND_US);
+        let groups = merged(stored.clone(), &own, now.unix_s());
         if groups == stored {
             return (None, ());
         }
-        (Some(RowChange::Put(groups, Kept::Until(now.plus(KEPT_US)))), ())
+        (Some(RowChange::Put(groups, Kept::Until(now.plus(KEPT)))), ())
     };
     table(driver).update(FLEET, renew).await
 }
@@ -85,7 +85,7 @@ pub(super) async fn read(
     }
 
     let now = tokio::time::Instant::now().into_std();
-    let now_s = admin.driver.moment().now.0 / SECOND_US;
+    let now_s = admin.driver.moment().now.unix_s();
     let instant =
         |at_s| now.checked_sub(Duration::from_secs(now_s.saturating_sub(at_s))).unwrap_or(now);
 

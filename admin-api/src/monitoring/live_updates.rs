@@ -134,7 +134,7 @@ async fn within(
             .filter(|worker| scope.has(&worker.namespace) && worker.silence() <= GATEWAY_LIVE);
         event.workers = own.count() as u64;
     }
-    event.now_us = admin.driver.moment().now.0;
+    event.now_us = admin.driver.moment().now;
 
     // Numbers and booleans always serialise.
     let data = serde_json::to_string(&event).unwrap_or_default();
@@ -213,8 +213,8 @@ fn is_same_state(last: &Event, event: &Event) -> bool {
 /// and repeats the numbers of the `last` one.
 async fn current_state(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
     let workers = admin.endpoint.gateways().live(Instant::now()).workers;
-    let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);
-    let now_us = admin.driver.moment().now.0;
+    let loss_until = admin.driver.last_loss().map(|loss| loss.until_us);
+    let now_us = admin.driver.moment().now;
 
     let seen = async {
         let latest = admin.driver.side_data().audit_entries().latest(None, 1).await?;
@@ -223,11 +223,13 @@ async fn current_state(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
         ApiResult::Ok((open, audit))
     };
     match seen.await {
-        Ok((open, audit)) => Event { open, audit, workers, store: true, loss_until_us, now_us },
+        Ok((open, audit)) => {
+            Event { open, audit, workers, store: true, loss_until_us: loss_until, now_us }
+        }
         Err(_) => {
             let (open, audit) =
                 last.map(|last| (last.open.clone(), last.audit)).unwrap_or_default();
-            Event { open, audit, workers, store: false, loss_until_us, now_us }
+            Event { open, audit, workers, store: false, loss_until_us: loss_until, now_us }
         }
     }
 }

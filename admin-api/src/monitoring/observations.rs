@@ -115,7 +115,7 @@ fn by_endpoint(requests: Vec<OverLimit>) -> Vec<EndpointOverLimit> {
     let mut list = Vec::new();
     for (
         (rule, method, path),
-        OverLimit { request, request_id, exceeded, count, last_at_us, .. },
+        OverLimit { request, request_id, exceeded, count, last_at_us: last_at, .. },
     ) in endpoints
     {
         let words: Vec<_> =
@@ -132,7 +132,7 @@ fn by_endpoint(requests: Vec<OverLimit>) -> Vec<EndpointOverLimit> {
             rule,
             request_id,
             count,
-            last_at_us,
+            last_at_us: last_at,
         });
     }
     list.sort_by_key(|endpoint| Reverse(endpoint.last_at_us));
@@ -154,17 +154,26 @@ fn template(path: &str) -> String {
 }
 
 fn order(listed: ListedOrder) -> OrderPaidTwice {
-    let ListedOrder { order, rule, client, payments, mut request_ids, last_at_us, .. } = listed;
+    let ListedOrder { order, rule, client, payments, mut request_ids, last_at_us: last_at, .. } =
+        listed;
     request_ids.retain(|id| !id.is_empty());
-    OrderPaidTwice { order, rule, client, payments, request_ids, last_at_us }
+    OrderPaidTwice { order, rule, client, payments, request_ids, last_at_us: last_at }
 }
 
 fn unclear_request(listed: Listed) -> UnclearRequest {
     // The request was not rejected. Its list is stored in the format of rejections, and uses the
     // field `rejected` for the reason why observing cannot tell.
-    let Listed { rejected: reason, rule, client, request, request_id, count, last_at_us, .. } =
-        listed;
-    UnclearRequest { reason, rule, client, request, request_id, count, last_at_us }
+    let Listed {
+        rejected: reason,
+        rule,
+        client,
+        request,
+        request_id,
+        count,
+        last_at_us: last_at,
+        ..
+    } = listed;
+    UnclearRequest { reason, rule, client, request, request_id, count, last_at_us: last_at }
 }
 
 fn request(listed: Listed) -> ObservedRequest {

@@ -28,6 +28,7 @@ pub(crate) async fn list(
 }
 
 fn event(refused: Refused) -> RefusedEvent {
-    let Refused { id, rule, client, reason, request, request_id, deliveries, last_at_us } = refused;
-    RefusedEvent { id, rule, client, reason, request, request_id, deliveries, last_at_us }
+    let Refused { id, rule, client, reason, request, request_id, deliveries, last_at_us: last_at } =
+        refused;
+    RefusedEvent { id, rule, client, reason, request, request_id, deliveries, last_at_us: last_at }
 }

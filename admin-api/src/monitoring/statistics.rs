@@ -92,7 +92,7 @@ pub(crate) async fn show(
         spans,
         open,
         ever: ever(&counts),
-        now_us: admin.driver.moment().now.0,
+        now_us: admin.driver.moment().now,
     }))
 }
 
@@ -137,7 +137,7 @@ pub(crate) async fn conflicts(
         .map(|(identity, clash)| key_conflicts(identity, clash, &window))
         .filter(|key| {
             let may_have_run_twice =
-                key.duplicates > 0 && window.contains(&(key.last_at_us / 1_000_000));
+                key.duplicates > 0 && window.contains(&(key.last_at_us.unix_s()));
             key.in_window.requests > 0 || may_have_run_twice
         });
     Ok(Json(ConflictList { keys: keys.collect(), is_cut }))

@@ -77,7 +77,7 @@ pub(super) fn body(
 
     let body = json!({
         "type": situation.kind.name(),
-        "timestamp": rfc3339(situation.read_at.0),
+        "timestamp": rfc3339(situation.read_at),
         "text": text,
         "data": {
             "environment": settings.environment,

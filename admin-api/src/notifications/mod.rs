@@ -14,9 +14,10 @@ mod tests;
 pub(crate) use sent::was_notified;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use latchkey_api::overview::status::{FindingKind, Status};
-use latchkey_core::time::{MINUTE_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
 use parking_lot::Mutex;
 
@@ -30,7 +31,7 @@ use situation::{Kind, Situation};
 
 /// A finding about gateways is sent only once it has lasted this long. Right after a start no
 /// gateway has called yet, and during a rollout gateways differ.
-const GATEWAYS_SETTLE_US: u64 = MINUTE_US;
+const GATEWAYS_SETTLE: Duration = Duration::from_mins(1);
 
 /// Sends the notifications of a whole fleet. Any number of servers can have one.
 pub struct Notifier {
@@ -102,7 +103,7 @@ impl Notifier {
         }
         let mut since = self.gateways_since.lock();
         *since = if situation.items.is_empty() { None } else { since.or(Some(situation.read_at)) };
-        since.is_some_and(|since| situation.read_at.since(since) < GATEWAYS_SETTLE_US)
+        since.is_some_and(|since| situation.read_at.since(since) < GATEWAYS_SETTLE)
     }
 
     /// Posts a message if `situation` has something new, and this server gets the turn: of all

@@ -11,9 +11,10 @@
 //! the status page, and a *call* is the HTTP request with a message.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use latchkey_core::hex;
-use latchkey_core::time::{MINUTE_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use serde::{Deserialize, Serialize};
@@ -22,11 +23,11 @@ use sha2::{Digest as _, Sha256};
 use super::situation::{Kind, Situation};
 
 /// The shortest time between two calls of one kind.
-const PAUSE_US: u64 = MINUTE_US;
+const PAUSE: Duration = Duration::from_mins(1);
 
 /// A finding is news again once no server has had it for this long. Servers can differ, and trouble
 /// can flicker.
-const FINDING_KEPT_US: u64 = 5 * PAUSE_US;
+const FINDING_KEPT: Duration = PAUSE.saturating_mul(5);
 
 /// The most rows that [`was_notified`] reads. Each kind of message has one row.
 const ROWS_MAX: usize = 256;
@@ -36,17 +37,17 @@ const ROWS_MAX: usize = 256;
 #[serde(default)]
 struct Sent {
     /// When the last call began, in µs since the Unix epoch.
-    called_at_us: u64,
+    called_at_us: StoreTime,
     /// When the last successful call began.
-    delivered_at_us: u64,
+    delivered_at_us: StoreTime,
     /// Why the last call has failed.
     failure: Option<String>,
     /// What was open when the last message was sent.
     covered: Covered,
     /// When a server last had a finding of this kind, to the minute.
-    found_at_us: u64,
+    found_at_us: StoreTime,
     /// The same for each covered digest.
-    each_found_at_us: BTreeMap<String, u64>,
+    each_found_at_us: BTreeMap<String, StoreTime>,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +66,7 @@ pub(super) struct News {
 
 /// The right to send one message.
 pub(super) struct Turn {
-    began_at_us: u64,
+    began_at: StoreTime,
     /// The same if a message is repeated with the same news, so that a receiver can drop it.
     pub(super) message_id: String,
     pub(super) news: News,
@@ -113,9 +114,9 @@ fn decide_turn(
     let news = news(&sent.covered, situation);
     if news.count > 0 {
         let message_id = message_id(&sent, situation, &news);
-        let turn = Turn { began_at_us: now.0, message_id, news };
+        let turn = Turn { began_at: now, message_id, news };
         return (
-            put(Sent { called_at_us: now.0, found_at_us: now.0, ..sent }),
+            put(Sent { called_at_us: now, found_at_us: now, ..sent }),
             TurnResult::Taken(turn),
         );
     }
@@ -125,11 +126,11 @@ fn decide_turn(
 }
 
 /// Whether the pause after the last call still lasts.
-const fn is_too_soon(sent: &Sent, situation: &Situation, now: StoreTime) -> bool {
+fn is_too_soon(sent: &Sent, situation: &Situation, now: StoreTime) -> bool {
     // The situation must have been read a minute after the last call. Counting from `now` would let
     // a slow server act on what it read before another server's message.
-    let is_due = situation.read_at.0 >= sent.called_at_us.saturating_add(PAUSE_US);
-    let has_clock_gone_back = sent.called_at_us > now.plus(PAUSE_US).0;
+    let is_due = situation.read_at >= sent.called_at_us.plus(PAUSE);
+    let has_clock_gone_back = sent.called_at_us > now.plus(PAUSE);
     !is_due && !has_clock_gone_back
 }
 
@@ -143,17 +144,17 @@ fn note_nothing_new(sent: &mut Sent, situation: &Situation) {
     sent.failure = None;
 }
 
-/// Uncovers the findings that no server has had for [`FINDING_KEPT_US`]. The time of one that is
+/// Uncovers the findings that no server has had for [`FINDING_KEPT`]. The time of one that is
 /// still `open` is renewed at most once a minute, to save writes.
 fn forget_ended_findings(sent: &mut Sent, open: &BTreeSet<String>, now: StoreTime) {
     let mut kept = BTreeMap::new();
     for digest in &sent.covered.digests {
-        let found_at_us = *sent.each_found_at_us.get(digest).unwrap_or(&sent.found_at_us);
-        let unconfirmed_us = now.0.abs_diff(found_at_us);
-        if open.contains(digest) && unconfirmed_us >= PAUSE_US {
-            kept.insert(digest.clone(), now.0);
-        } else if unconfirmed_us < FINDING_KEPT_US {
-            kept.insert(digest.clone(), found_at_us);
+        let found_at = *sent.each_found_at_us.get(digest).unwrap_or(&sent.found_at_us);
+        let unconfirmed = now.distance(found_at);
+        if open.contains(digest) && unconfirmed >= PAUSE {
+            kept.insert(digest.clone(), now);
+        } else if unconfirmed < FINDING_KEPT {
+            kept.insert(digest.clone(), found_at);
         }
     }
 
@@ -170,12 +171,12 @@ pub(super) async fn end_turn(
     posted: &Result<(), String>,
 ) -> Result<(), StoreError> {
     let note = |row: Option<Sent>| {
-        let sent = row.filter(|sent| sent.called_at_us == turn.began_at_us)?;
+        let sent = row.filter(|sent| sent.called_at_us == turn.began_at)?;
         let mut covered = Covered::of(situation);
         // Findings that have ended only lately stay covered, so that a flicker is no news.
         covered.digests.extend(sent.each_found_at_us.keys().cloned());
         put(match posted {
-            Ok(()) => Sent { delivered_at_us: turn.began_at_us, failure: None, covered, ..sent },
+            Ok(()) => Sent { delivered_at_us: turn.began_at, failure: None, covered, ..sent },
             Err(why) => Sent { failure: Some(why.clone()), ..sent },
         })
     };
@@ -185,7 +186,8 @@ pub(super) async fn end_turn(
 /// Whether the last message has arrived. `None` if none has been sent.
 pub(crate) async fn was_notified(driver: &Driver) -> Result<Option<bool>, StoreError> {
     let rows = table(driver).rows(ROWS_MAX).await?.into_iter().map(|(_, sent)| sent);
-    let last = rows.filter(|sent| sent.called_at_us > 0).max_by_key(|sent| sent.called_at_us);
+    let last =
+        rows.filter(|sent| sent.called_at_us > StoreTime(0)).max_by_key(|sent| sent.called_at_us);
     Ok(last.map(|sent| sent.delivered_at_us == sent.called_at_us))
 }
 
@@ -206,7 +208,7 @@ fn news(covered: &Covered, situation: &Situation) -> News {
 
 fn message_id(sent: &Sent, situation: &Situation, news: &News) -> String {
     let mut hash = Sha256::new();
-    hash.update(format!("{} {} {}", situation.kind.name(), sent.delivered_at_us, news.count));
+    hash.update(format!("{} {} {}", situation.kind.name(), sent.delivered_at_us.0, news.count));
     for index in &news.indexes {
         hash.update(&situation.items[*index].digest);
     }

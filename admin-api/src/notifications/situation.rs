@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 
 use latchkey_api::Named as _;
 use latchkey_api::data_loss::StoreLoss;
-use latchkey_api::keys::retention::{DAY_US, EXPIRY_WARNING_US};
+use latchkey_api::keys::retention::EXPIRY_WARNING;
 use latchkey_api::overview::status::{Finding, FindingKind, Status};
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{Record, State};
-use latchkey_core::time::StoreTime;
+use latchkey_core::time::{DAY, StoreTime};
 use latchkey_state::StoreError;
 use latchkey_state::driver::ReadLimits;
 use latchkey_state::duplicates::{List, id_of};
@@ -144,7 +144,7 @@ impl Situation {
             rule: subject.rule.clone(),
             client: subject.client.clone(),
             label: Some(subject.label.clone()).filter(|label| !label.is_empty()),
-            expires_at: crate::time_text::rfc3339(record.expires_at().0),
+            expires_at: crate::time_text::rfc3339(record.expires_at()),
             proposed_by: author.map(str::to_owned),
             is_held_after_503: matches!(record.state, State::Held { last_status: Some(503), .. }),
         };
@@ -158,7 +158,7 @@ impl Situation {
 pub(super) async fn data_loss(admin: &Admin) -> Result<Situation, StoreError> {
     let mut situation = Situation::empty(Kind::DataLoss, admin.driver.moment().now);
     if let Some(loss) = status(&admin.driver).await?.loss {
-        let digest = digest(&loss.until_us.to_string());
+        let digest = digest(&loss.until_us.0.to_string());
         situation.items.push(Item { digest, details: Details::Loss(loss) });
     }
     Ok(situation)
@@ -226,10 +226,10 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
                 continue;
             }
             stuck.add_key(identity, record, "", None);
-            let left_us = record.expires_at().since(view.moment.now);
-            if left_us <= EXPIRY_WARNING_US {
+            let left = record.expires_at().since(view.moment.now);
+            if left <= EXPIRY_WARNING {
                 // People hear of it a week before, and again on the last day.
-                let version = format!("{} {}", record.expires_at().0, left_us <= DAY_US);
+                let version = format!("{} {}", record.expires_at().0, left <= DAY);
                 expiring.add_key(identity, record, &version, None);
             }
         }

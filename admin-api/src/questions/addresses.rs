@@ -5,9 +5,10 @@
 //! that all servers read.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::key::identity::framed_digest;
-use latchkey_core::time::{MINUTE_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
 use parking_lot::{Mutex, MutexGuard};
@@ -17,21 +18,21 @@ use tracing::{error, info};
 use crate::Admin;
 use crate::webhooks::host_of;
 
-/// An address is failing once it has given no valid answer for this long, in µs.
-const FAILING_US: u64 = MINUTE_US;
+/// An address is failing once it has given no valid answer for this long.
+const FAILING: Duration = Duration::from_mins(1);
 
 /// Without further questions, what is known of an address ends after this. Overdue keys get one a
 /// minute.
-const KEPT_US: u64 = 3 * MINUTE_US;
+const KEPT: Duration = Duration::from_mins(3);
 
 /// How the calls to one address have ended. Times are in µs, and 0 means never.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Calls {
-    last_answer_us: u64,
+    last_answer_us: StoreTime,
     /// The first failure after the last answer.
-    pub(crate) first_failure_us: u64,
-    last_failure_us: u64,
+    pub(crate) first_failure_us: StoreTime,
+    last_failure_us: StoreTime,
     /// What went wrong in the last failure.
     pub(crate) failure: String,
 }
@@ -39,9 +40,9 @@ pub(crate) struct Calls {
 impl Calls {
     /// Whether the failures since the last answer span a minute, and the latest of them is recent.
     fn is_failing(&self, now: StoreTime) -> bool {
-        self.first_failure_us > 0
-            && self.last_failure_us >= self.first_failure_us.saturating_add(FAILING_US)
-            && now.since(StoreTime(self.last_failure_us)) < KEPT_US
+        self.first_failure_us > StoreTime(0)
+            && self.last_failure_us >= self.first_failure_us.plus(FAILING)
+            && now.since(self.last_failure_us) < KEPT
     }
 
     /// Adds what another server, or a later time, has seen.
@@ -55,7 +56,7 @@ impl Calls {
         // after the last answer.
         let failures = [self.first_failure_us, other.first_failure_us, self.last_failure_us];
         let after_answer = failures.into_iter().filter(|at| *at > self.last_answer_us);
-        self.first_failure_us = after_answer.min().unwrap_or(0);
+        self.first_failure_us = after_answer.min().unwrap_or(StoreTime(0));
     }
 }
 
@@ -75,8 +76,8 @@ impl Addresses {
     /// A call to `url` has ended, with a valid answer unless there is a `failure`.
     pub(crate) fn note(&self, url: &str, failure: Option<&String>, now: StoreTime) {
         let call = match failure {
-            Some(why) => Calls { last_failure_us: now.0, failure: why.clone(), ..Calls::default() },
-            None => Calls { last_answer_us: now.0, ..Calls::default() },
+            Some(why) => Calls { last_failure_us: now, failure: why.clone(), ..Calls::default() },
+            None => Calls { last_answer_us: now, ..Calls::default() },
         };
         self.all().entry(url.to_owned()).or_default().unshared.add(&call);
     }
@@ -101,8 +102,8 @@ pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
         let mut calls = std::mem::take(&mut address.unshared);
         // A failing address can ask for a pause with 429, and then gets no calls. Count the pause
         // as a further failure, so that the address does not seem to have recovered.
-        if address.shared.first_failure_us > 0 && admin.webhooks.is_paused(url) {
-            calls.add(&Calls { last_failure_us: now.0, ..address.shared.clone() });
+        if address.shared.first_failure_us > StoreTime(0) && admin.webhooks.is_paused(url) {
+            calls.add(&Calls { last_failure_us: now, ..address.shared.clone() });
         }
         if calls != Calls::default() {
             news.push((url.clone(), calls, address.shared.is_failing(now)));
@@ -113,7 +114,7 @@ pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
         let add = |row: Option<Calls>, moment: Moment| {
             let mut row = row.unwrap_or_default();
             row.add(&calls);
-            (Some(RowChange::Put(row.clone(), Kept::Until(moment.now.plus(KEPT_US)))), row)
+            (Some(RowChange::Put(row.clone(), Kept::Until(moment.now.plus(KEPT)))), row)
         };
         let shared = table(admin).update(name(admin, &url), add).await?;
 

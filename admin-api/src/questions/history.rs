@@ -2,7 +2,7 @@
 //! file stores, for each key, which server asks, when the next question is due, and the answers.
 //!
 //! A server [begins](begin) a question by compare and swap before it calls the service, so several
-//! servers ask once. If that server dies, the key is due again after [`QUESTION_US`].
+//! servers ask once. If that server dies, the key is due again after [`QUESTION`].
 //!
 //! A *fence* names an attempt of a key, and rises with each one. In a *trial*, a server asks, but
 //! answers change no key. A *wish* is an operator's request to ask again.
@@ -10,19 +10,21 @@
 //! The closures for `update` return the change to the key's row (`None` for no write), and then the
 //! caller's result.
 
+use std::time::Duration;
+
 use latchkey_api::questions::{Answer, AnsweredQuestion, KeyQuestions};
 use latchkey_core::key::identity::{Identity, framed_digest};
 use latchkey_core::questions::UnknownOutcome;
 use latchkey_core::record::{Fence, OnAmbiguous, Record};
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::{StoreTime, micros};
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
 use serde::{Deserialize, Serialize};
 
 use crate::Admin;
 
-/// How long a server has for one question and its decision, in µs.
-pub(crate) const QUESTION_US: u64 = 30 * SECOND_US;
+/// How long a server has for one question and its decision.
+pub(crate) const QUESTION: Duration = Duration::from_secs(30);
 
 /// How many answers a key keeps.
 const ANSWERS_MAX: usize = 12;
@@ -38,7 +40,7 @@ pub(crate) struct StoredQuestions {
     /// The id of the server whose question is under way.
     asked_by: Option<String>,
     /// When the next question is due. While one is under way, this is when its server's time is up.
-    next_at_us: u64,
+    next_at_us: StoreTime,
     /// Why the server has left the key to a person.
     stopped_because: Option<String>,
     /// Whether an operator has asked again. That also counts if the record says that asking has
@@ -115,7 +117,7 @@ impl StoredQuestions {
             // follows answers. A lookup takes it once no server has asked for a while.
             // The time of an operator's wish is 0.
             let is_abandoned =
-                self.next_at_us > 0 && now.since(StoreTime(self.next_at_us)) > 4 * QUESTION_US;
+                self.next_at_us > StoreTime(0) && now.since(self.next_at_us) > 4 * QUESTION;
             let is_taken = attempt.is_stored_as_trial()
                 && self.fence == attempt.record.fence.0
                 && !(attempt.is_lookup && is_abandoned);
@@ -129,9 +131,9 @@ impl StoredQuestions {
         if self.is_trial && self.stopped_because.is_some() && !follows_trial {
             return None;
         }
-        let next_at = StoreTime(self.next_at_us);
+        let next_at = self.next_at_us;
         // No pause is this long, so the store's clock has jumped back. Do not wait for it.
-        let has_clock_gone_back = next_at.since(now) > 4 * QUESTION_US;
+        let has_clock_gone_back = next_at.since(now) > 4 * QUESTION;
         (next_at <= now || has_clock_gone_back).then_some(Due { since: next_at, count: self.count })
     }
 
@@ -169,7 +171,7 @@ impl StoredQuestions {
     /// The write that stores this row. It lasts as long as the key would if a person resolved it at
     /// the last moment.
     fn put(self, record: &Record) -> RowChange<Self> {
-        let end = record.expires_at().plus(record.resolved_retention_us());
+        let end = record.expires_at().plus(record.resolved_retention());
         RowChange::Put(self, Kept::Until(end))
     }
 }
@@ -211,7 +213,7 @@ pub(crate) async fn of_key(
         && record.needs_decision(now, resumed_at);
     Ok(Some(KeyQuestions {
         answers: stored.answers,
-        next_at_us: is_planned.then_some(stored.next_at_us.max(record.changed_at.0)),
+        next_at_us: is_planned.then_some(stored.next_at_us.max(record.changed_at)),
         stopped_because: if is_current { stored.stopped_because } else { None },
     }))
 }
@@ -234,7 +236,7 @@ pub(crate) async fn begin<'a>(
             is_trial: attempt.is_stored_as_trial(),
             count,
             asked_by: Some(server.to_owned()),
-            next_at_us: moment.now.plus(QUESTION_US).0,
+            next_at_us: moment.now.plus(QUESTION),
             stopped_because: None,
             is_asked_again: stored.is_asked_again && stored.is_about(&attempt),
             answers: stored.answers,
@@ -257,7 +259,7 @@ pub(crate) async fn ask_again(
             return (None, AskedAgain::NeverAsked);
         }
 
-        let is_under_way = stored.asked_by.is_some() && stored.next_at_us > moment.now.0;
+        let is_under_way = stored.asked_by.is_some() && stored.next_at_us > moment.now;
         if stored.fence > attempt.record.fence.0 || (is_under_way && stored.is_about(&attempt)) {
             return (None, AskedAgain::Due);
         }
@@ -283,8 +285,7 @@ impl BegunQuestion<'_> {
         answer: &AnsweredQuestion,
         stopped_because: Option<&str>,
     ) -> Result<(), StoreError> {
-        let pause =
-            self.attempt.unknown.pause_after_question_us(self.count, StoreTime(answer.at_us));
+        let pause = self.attempt.unknown.pause_after_question(self.count, answer.at_us);
         let pause = with_jitter(pause, self.attempt.identity, self.count);
 
         let end = |stored: Option<StoredQuestions>, moment: Moment| {
@@ -295,7 +296,7 @@ impl BegunQuestion<'_> {
                 && stored.asked_by.as_deref() == Some(self.server);
             if is_still_ours {
                 stored.asked_by = None;
-                stored.next_at_us = moment.now.plus(pause).0;
+                stored.next_at_us = moment.now.plus(pause);
                 stored.stopped_because = stopped_because.map(str::to_owned);
                 stored.is_asked_again &= stopped_because.is_none();
             }
@@ -307,10 +308,10 @@ impl BegunQuestion<'_> {
 
 /// Up to a quarter less, so that the keys of one outage drift apart. A digest is as even as a
 /// random number, and lets the simulation repeat a run.
-fn with_jitter(pause_us: u64, identity: Identity, count: u32) -> u64 {
+fn with_jitter(pause: Duration, identity: Identity, count: u32) -> Duration {
     let digest = framed_digest([&identity.0[..], &count.to_be_bytes()]);
     let jitter = u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
-    pause_us - jitter % (pause_us / 4 + 1)
+    pause - Duration::from_micros(jitter % (micros(pause) / 4 + 1))
 }
 
 #[cfg(test)]
@@ -322,7 +323,7 @@ mod tests {
         let mut stored = StoredQuestions::default();
         for number in 0..100 {
             stored.add(AnsweredQuestion {
-                at_us: number,
+                at_us: StoreTime(number),
                 count: 1,
                 fence: 1,
                 attempt: 1,

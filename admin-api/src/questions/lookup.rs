@@ -5,13 +5,15 @@
 //!
 //! No answer shows the opposite. A request that the API does not list may still wait in a queue.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use latchkey_api::questions::Answer;
 use latchkey_core::doubt::{Evidence, NamedBy, TimeRange};
 use latchkey_core::fingerprint::MASK;
 use latchkey_core::request::find_key::may_be_altered;
 use latchkey_core::request::login::json_field;
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::{SECOND, StoreTime};
 use serde_json::Value;
 
 use super::answer::printable;
@@ -21,7 +23,7 @@ use crate::webhooks::{Caller, Lookup, Slot, WebhookSecrets};
 
 /// How far a service's clock may be ahead. A record from further in the future has a wrong zone or
 /// clock, so it may be an old one.
-const CLOCKS_DIFFER_US: u64 = 5 * SECOND_US;
+const CLOCKS_DIFFER: Duration = Duration::from_secs(5);
 
 /// A greater Unix time counts milliseconds.
 const UNIX_SECONDS_MAX: f64 = 1e11;
@@ -167,16 +169,16 @@ fn evidence_in(
     // An upstream key repeats too, if its client uses a key again after that has expired.
     let created = time_of(value_of(&lookup.created)?)
         .ok_or_else(|| format!("The record's `{}` is no time with a zone.", lookup.created))?;
-    let at = rfc3339(created.earliest.0);
+    let at = rfc3339(created.earliest);
     let by_label = lookup.url.has(Slot::Label);
     if created.latest < wanted.began {
         return Err(format!("The record was created at {at}, before the attempt began."));
     }
-    if created.earliest > now.plus(CLOCKS_DIFFER_US) {
+    if created.earliest > now.plus(CLOCKS_DIFFER) {
         return Err(format!("The record's time is in the future: {at}."));
     }
     // A later record with the label may be the next instalment, made without a key.
-    if by_label && created.earliest > wanted.ended.plus(CLOCKS_DIFFER_US) {
+    if by_label && created.earliest > wanted.ended.plus(CLOCKS_DIFFER) {
         return Err(format!("The record was created at {at}, after the attempt had ended."));
     }
 
@@ -227,6 +229,9 @@ fn time_of(value: &Value) -> Option<TimeRange> {
         }
     };
 
-    let precision_us = if is_in_seconds { SECOND_US } else { 1_000 };
-    Some(TimeRange { earliest: StoreTime(at_us), latest: StoreTime(at_us).plus(precision_us - 1) })
+    let precision = if is_in_seconds { SECOND } else { Duration::from_millis(1) };
+    Some(TimeRange {
+        earliest: StoreTime(at_us),
+        latest: StoreTime(at_us).plus(precision - Duration::from_micros(1)),
+    })
 }

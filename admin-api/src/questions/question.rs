@@ -53,7 +53,7 @@ impl Question<'_> {
         let label = Some(&subject.label).filter(|label| !label.is_empty());
         let question = json!({
             "type": "latchkey.question",
-            "timestamp": rfc3339(now.0),
+            "timestamp": rfc3339(now),
             "data": {
                 "key": self.key,
                 "fence": self.fence.0,
@@ -66,9 +66,9 @@ impl Question<'_> {
                 "request_id": subject.request_id,
                 "reason": unknown.reason,
                 "last_status": unknown.last_status,
-                "first_attempt_at": rfc3339(self.first_attempt_at.0),
-                "last_attempt_at": rfc3339(self.last_attempt_at.0),
-                "unknown_since": rfc3339(unknown.since.0),
+                "first_attempt_at": rfc3339(self.first_attempt_at),
+                "last_attempt_at": rfc3339(self.last_attempt_at),
+                "unknown_since": rfc3339(unknown.since),
             },
         });
         question.to_string().into_bytes()

@@ -116,7 +116,7 @@ async fn sessions(Admin { access, driver, .. }: &Admin) -> ApiResult<Vec<(Name, 
             role: actor.role(),
             actor: actor.name,
             address: session.address,
-            used_at_us: session.used_at_us,
+            used_at_us: session.used_at,
         };
         sessions.push((session.name, info));
     }

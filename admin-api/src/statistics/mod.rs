@@ -14,7 +14,7 @@ use std::sync::Arc;
 use latchkey_api::latency::{BOUNDS_MS, BUCKETS, percentile};
 use latchkey_api::problem::Code;
 use latchkey_api::statistics::{By, Span, Sums, Whole, span_s};
-use latchkey_core::time::{HOUR_S, SECOND_US};
+use latchkey_core::time::HOUR_S;
 use latchkey_state::Driver;
 use latchkey_state::statistics::{Counted, Width, each, each_hour};
 
@@ -58,7 +58,7 @@ impl StatisticsReader {
 
     /// The store's time, in s.
     pub(crate) fn now_s(&self) -> u64 {
-        self.driver.moment().now.0 / SECOND_US
+        self.driver.moment().now.unix_s()
     }
 
     /// The length of a span for a window of the last `minutes`, and that window in s. It has whole

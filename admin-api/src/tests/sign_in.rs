@@ -447,7 +447,7 @@ async fn the_session_of_a_token_outlasts_the_upgrade_from_a_server_that_did_not_
         "name": latchkey_core::hex::encode(&name.0),
     });
     let text = defaults().secrets.signer().await.sign(session.to_string());
-    let kept = Kept::Until(now.plus(1800 * SECOND_US));
+    let kept = Kept::Until(now.plus(Duration::from_mins(30)));
     world.driver.side_data().add(Collection::Sessions, name, text, kept).await.unwrap();
     // The sweep deletes the sessions that are damaged.
     Sweep::new(world.driver.side_data()).run().await.unwrap();

@@ -1,6 +1,7 @@
 //! A server without sockets, and keys in each state.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
@@ -338,9 +339,9 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
         terms: Terms {
             on_ambiguous,
             attempts_max: 3,
-            lease_us: LEASE_US,
-            ttl_us: 3_600 * SECOND_US,
-            held_ttl_us: 7_200 * SECOND_US,
+            lease: Duration::from_micros(LEASE_US),
+            ttl: Duration::from_hours(1),
+            held_ttl: Duration::from_hours(2),
             strangers: None,
             derives_key: None,
             second_person: false,
@@ -362,7 +363,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
         gateway: "gateway-1".to_owned(),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,
@@ -379,7 +380,7 @@ pub(super) fn fail(ticket: &Ticket, kind: FailKind) -> Fail {
         fingerprint: Some(ticket.candidate.fingerprint.clone()),
         kind,
         status: Some(500),
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: ticket.subject.clone(),
         timing: Timing::InTime,
     }

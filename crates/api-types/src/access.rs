@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
 use crate::Open;
+use crate::time::StoreTime;
 
 /// What a token allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
@@ -80,10 +81,12 @@ pub struct TokenInfo {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub namespaces: Vec<String>,
     /// When it was created, in µs since the Unix epoch.
-    pub created_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub created_at_us: StoreTime,
     /// When it expires, in µs since the Unix epoch. Without it, the token never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expires_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub expires_at_us: Option<StoreTime>,
     /// In lists: why the token cannot do all that its role allows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<TokenWarning>))]
@@ -139,7 +142,8 @@ pub struct SessionInfo {
     /// The IP address from which the user signed in.
     pub address: String,
     /// When the user last did something, up to two minutes early, in µs since the Unix epoch.
-    pub used_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub used_at_us: StoreTime,
 }
 
 /// All sessions.

@@ -3,6 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::StoreTime;
+
 /// Which budgets are listed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
@@ -49,7 +51,8 @@ pub struct BudgetRaise {
     /// Retries a second.
     pub per_s: u32,
     /// When it ends, in µs since the Unix epoch.
-    pub until_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub until_us: StoreTime,
 }
 
 /// A retry budget in its current window.

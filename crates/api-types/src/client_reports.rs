@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::time::StoreTime;
+
 /// The language of a report's example.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter,
@@ -98,7 +100,8 @@ pub struct ReportLink {
     /// Path and query, below the base path.
     pub path: String,
     /// When it ends, in µs since the Unix epoch.
-    pub expires_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub expires_at_us: StoreTime,
 }
 
 /// A link to a report, without its secret. `POST /report/links/{id}/revoke` with a reason ends it, and
@@ -117,7 +120,8 @@ pub struct ReportLinkInfo {
     /// Their reason.
     pub reason: String,
     /// When it ends, in µs since the Unix epoch.
-    pub expires_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub expires_at_us: StoreTime,
 }
 
 /// The links that work now, from `GET /report/links`. You need the role `operator` in their namespace.

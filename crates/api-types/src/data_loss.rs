@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "openapi")]
 use crate::keys::operations::reason_schema;
+use crate::time::StoreTime;
 
 /// Whether the store has everything that was written to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,9 +21,11 @@ pub struct StoreLoss {
     /// What happened, for people.
     pub cause: String,
     /// When it begins, in µs since the Unix epoch.
-    pub from_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub from_us: StoreTime,
     /// When it ends.
-    pub until_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub until_us: StoreTime,
     /// Whether the loss also stops the rules that leave `on_store_loss` out. A loss that a release up to
     /// 0.9.0 has recorded does not.
     #[serde(default)]
@@ -47,7 +50,8 @@ impl StoreLoss {
 #[serde(deny_unknown_fields)]
 pub struct Acknowledge {
     /// The end of the loss that you saw. If the store has lost more since, the loss stays open.
-    pub until_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub until_us: StoreTime,
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
     pub reason: String,

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
 use crate::Open;
+use crate::time::StoreTime;
 
 /// Why a request may have run twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
@@ -79,10 +80,12 @@ pub struct DuplicateEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_request_id: Option<String>,
     /// When the key was first used, in µs since the Unix epoch. After a loss of data, its first use since then.
-    pub created_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub created_at_us: StoreTime,
     /// When the second attempt began, or when the late answer came, in µs since the Unix epoch.
     /// It equals `created_at_us` if no success has followed a session's unknown outcome.
-    pub at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub at_us: StoreTime,
     /// Why the request may have run twice.
     #[cfg_attr(feature = "openapi", schema(value_type = DuplicateCause))]
     pub cause: Open<DuplicateCause>,
@@ -134,7 +137,8 @@ pub struct DuplicateCheck {
     /// The operator.
     pub actor: String,
     /// When, in µs since the Unix epoch.
-    pub at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub at_us: StoreTime,
     /// What the operator has found.
     pub note: String,
 }

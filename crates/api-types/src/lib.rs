@@ -30,7 +30,7 @@ pub mod text;
 
 pub use statistics::results;
 
-pub use latchkey_basics::{success, time_units};
+pub use latchkey_basics::{success, time};
 pub use latchkey_statistics::latency;
 pub use open::Open;
 

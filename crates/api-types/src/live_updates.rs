@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::statistics::Open;
+use crate::time::StoreTime;
 
 /// The current state. In the stream, the event is named `state`, and its id increases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +19,9 @@ pub struct Event {
     pub store: bool,
     /// When the store's loss of data ended, in µs since the Unix epoch. None if all are acknowledged.
     #[serde(default)]
-    pub loss_until_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub loss_until_us: Option<StoreTime>,
     /// The store's time, in µs since the Unix epoch.
-    pub now_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub now_us: StoreTime,
 }

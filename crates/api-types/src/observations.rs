@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use crate::Open;
+use crate::time::StoreTime;
 
 pub use latchkey_statistics::Observed;
 
@@ -57,7 +58,8 @@ pub struct ObservedRequest {
     /// How often it happened.
     pub count: u64,
     /// When it happened last, in µs since the Unix epoch.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
 }
 
 /// Observed requests of which Latchkey cannot tell what enforcing would have done.
@@ -78,7 +80,8 @@ pub struct UnclearRequest {
     /// How many requests there were.
     pub count: u64,
     /// When the last one was reported, in µs since the Unix epoch.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
 }
 
 /// An endpoint whose observed requests would exceed a limit of their rule.
@@ -99,7 +102,8 @@ pub struct EndpointOverLimit {
     /// How many requests there were.
     pub count: u64,
     /// When the last one was reported, in µs since the Unix epoch.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
 }
 
 /// An order that was paid more than once under a rule with `once_per` that only observed.
@@ -118,7 +122,8 @@ pub struct OrderPaidTwice {
     /// left out.
     pub request_ids: Vec<String>,
     /// When its last payment was found, in µs since the Unix epoch.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
 }
 
 /// The observed requests of a client in the last 24 hours.

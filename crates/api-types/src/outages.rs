@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::keys::KeyQuery;
+use crate::time::StoreTime;
 
 /// Which outages are listed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,10 +50,12 @@ pub struct Outage {
     /// With `keys_until_us`, the period in which the last attempts of these keys began. `/keys` takes it as
     /// `from_us` and `until_us`. It begins after each older stuck key, and is None if no key is left.
     #[serde(default)]
-    pub keys_from_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub keys_from_us: Option<StoreTime>,
     /// The end of that period, in µs since the Unix epoch.
     #[serde(default)]
-    pub keys_until_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub keys_until_us: Option<StoreTime>,
     /// The ten clients with the most of these keys.
     pub clients: Vec<WaitingClient>,
     /// Whether the rule's budgets still reject retries. Once the outage is over, only clients that still retry
@@ -71,7 +74,8 @@ pub struct WaitingClient {
     /// How many keys.
     pub keys: u64,
     /// When the oldest was first used, in µs since the Unix epoch.
-    pub since_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub since_us: StoreTime,
     /// Whether it has retried one of them in the last two minutes. For rejected retries, this is a sample.
     pub is_retrying: bool,
 }

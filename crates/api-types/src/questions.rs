@@ -6,6 +6,7 @@ use strum::{EnumIter, IntoStaticStr};
 
 use crate::Open;
 use crate::text::many;
+use crate::time::StoreTime;
 
 /// The most keys in one [`AskAgain`].
 pub const ASK_AGAIN_MAX: usize = 1_000;
@@ -76,7 +77,8 @@ pub struct KeyQuestions {
     pub answers: Vec<AnsweredQuestion>,
     /// The earliest time of the next question, in µs since the Unix epoch. None if no question is planned.
     #[serde(default)]
-    pub next_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub next_at_us: Option<StoreTime>,
     /// Why the server has stopped asking about the latest attempt without deciding the key, in sentences.
     #[serde(default)]
     pub stopped_because: Option<String>,
@@ -87,7 +89,8 @@ pub struct KeyQuestions {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AnsweredQuestion {
     /// When the server last got this answer, in µs since the Unix epoch.
-    pub at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub at_us: StoreTime,
     /// How many questions in a row got this answer.
     pub count: u32,
     /// The fence of the attempt that the question was about.

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::StoreTime;
+
 /// An event that did not reach the service. Those without an id are one entry for each rule, client and
 /// reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +24,8 @@ pub struct RefusedEvent {
     /// How many of its deliveries were refused.
     pub deliveries: u64,
     /// When the last one was, in µs since the Unix epoch.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
 }
 
 /// The events that gateways have refused for good.

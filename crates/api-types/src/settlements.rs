@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::Open;
 use crate::keys::operations::SuppliedResponse;
 use crate::keys::requests::RequestCount;
+use crate::time::StoreTime;
 
 /// The largest file, in bytes.
 pub const FILE_BYTES_MAX: usize = 8 << 20;
@@ -218,7 +219,8 @@ pub struct RowKey {
     /// Its rule.
     pub rule: String,
     /// When its first request arrived, in µs since the Unix epoch.
-    pub requested_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub requested_at_us: StoreTime,
 }
 
 /// What would happen to a row's key. A table is sorted in this order.
@@ -340,7 +342,8 @@ pub struct Settlement {
     /// Why.
     pub reason: String,
     /// When it started, in µs since the Unix epoch. It expires 7 days later.
-    pub started_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub started_at_us: StoreTime,
     /// The state.
     #[cfg_attr(feature = "openapi", schema(value_type = SettlementState))]
     pub state: Open<SettlementState>,

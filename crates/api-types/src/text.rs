@@ -1,9 +1,11 @@
 //! Formats numbers and times, and escapes client-supplied text for display.
 
-/// How long `us` microseconds are, in at most two units: `4 s`, `3 min 20 s`, `2 d 4 h`.
+use std::time::Duration;
+
+/// A `duration` in at most two units: `4 s`, `3 min 20 s`, `2 d 4 h`.
 #[must_use]
-pub fn span(us: u64) -> String {
-    let seconds = us / 1_000_000;
+pub fn span(duration: Duration) -> String {
+    let seconds = duration.as_secs();
     let minutes = seconds / 60;
     let hours = seconds / 3_600;
     let days = seconds / 86_400;

@@ -7,4 +7,4 @@ pub mod path;
 pub mod results;
 pub mod sort;
 pub mod success;
-pub mod time_units;
+pub mod time;

@@ -8,7 +8,7 @@
 //!
 //! | modules | job |
 //! |---|---|
-//! | [`time`], [`hex`], `bounds`, [`network`] | Basics: the store's clock, digests as text, the ranges of settings, and the timeouts that fit a round trip. |
+//! | [`hex`], `bounds`, [`network`] | Basics: digests as text, the ranges of settings, and the timeouts that fit a round trip. |
 //! | [`key`], [`fingerprint`] | What a key may be, and its name in the store. Whether two requests are the same. |
 //! | [`budget`], [`record`], [`operation`] | How many retries a budget allows. What the store has for a key or an order, and what can be asked of a record. |
 //! | [`http`] | Parts of messages and conditions on them, what a response means, and the errors and hints that clients get. |
@@ -45,8 +45,8 @@ pub mod record;
 pub mod request;
 pub mod retention;
 pub mod standing;
-pub mod time;
 pub mod transition;
 pub mod wire;
 
+pub use latchkey_basics::time;
 pub use wire::seal;

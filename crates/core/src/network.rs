@@ -1,6 +1,8 @@
 //! Estimates the latency between gateway, server and store, and the timeouts that fit it.
 //! `state.timeout_ms` is a gateway's timeout for one call to the server.
 
+use std::time::Duration;
+
 pub use crate::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
 
 /// The default of `state.timeout_ms`.
@@ -11,10 +13,10 @@ pub const TIMEOUT_MS: u32 = 500;
 /// third call.
 pub const LEASE_MIN_STATE_TIMEOUTS: u64 = 6;
 
-/// How long a write to the store may take, in µs of the store's clock. This is shorter than any
+/// How long a write to the store may take, on the store's clock. This is shorter than any
 /// store outage that servers can detect, so a write sent before an outage never takes effect after
 /// it.
-pub const WRITE_LIVES_US: u64 = 1_000_000;
+pub const WRITE_LIVES: Duration = Duration::from_secs(1);
 
 /// Outcomes and store writes above this size are sent separately, so that they do not delay other
 /// requests. This size takes 26 ms at 10 Mbit/s.
@@ -22,23 +24,23 @@ pub const LARGE_BYTES: usize = 32 * 1024;
 
 /// An estimate of the round-trip time without queueing delay: it falls at once, and rises slowly.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct RoundTrip(Option<u64>);
+pub struct RoundTrip(Option<Duration>);
 
 impl RoundTrip {
     /// Updates the round-trip estimate with the duration of one network call.
-    pub fn observe(&mut self, took_us: u64) {
-        let estimate_us = match self.0 {
+    pub fn observe(&mut self, took: Duration) {
+        let estimate = match self.0 {
             // A slower call may only have queued, so it moves the estimate by 1/32 of the gap.
-            Some(old_us) if took_us > old_us => old_us + (took_us - old_us) / 32,
-            Some(_) | None => took_us,
+            Some(old) if took > old => old + (took - old) / 32,
+            Some(_) | None => took,
         };
-        self.0 = Some(estimate_us);
+        self.0 = Some(estimate);
     }
 
-    /// The estimated round-trip time, in µs. 0 before the first answer.
+    /// The estimated round-trip time. Zero before the first answer.
     #[must_use]
-    pub fn us(self) -> u64 {
-        self.0.unwrap_or(0)
+    pub fn get(self) -> Duration {
+        self.0.unwrap_or_default()
     }
 }
 

@@ -16,7 +16,7 @@
 //! admin API.
 
 use crate::operation::FailKind;
-use crate::record::attempts::{Attempt, Fate, SERVICE_WORKS_US};
+use crate::record::attempts::{Attempt, Fate, SERVICE_WORKS};
 use crate::record::key_standing::{KeyStanding, PENDING_STATUS, Standing};
 use crate::record::{CompletedBy, FinalKind, Record, Sealed, State};
 use crate::time::StoreTime;
@@ -339,7 +339,7 @@ impl Record {
 
         // 0 stands for "no outage of the store", so this is the lease as it was stored.
         let lost_at = self.lease_until(StoreTime(0)).filter(|lease_until| *lease_until <= now);
-        let lost_attempt_until = lost_at.map(|at| at.plus(SERVICE_WORKS_US));
+        let lost_attempt_until = lost_at.map(|at| at.plus(SERVICE_WORKS));
         let listed_attempts_until = self.attempts.iter().filter_map(Attempt::may_run_until).max();
         listed_attempts_until.max(lost_attempt_until)
     }
@@ -348,7 +348,7 @@ impl Record {
     #[must_use]
     pub fn attempt_ended_by(&self) -> StoreTime {
         if let Some(lost_at) = self.lease_until(StoreTime(0)) {
-            return lost_at.plus(SERVICE_WORKS_US);
+            return lost_at.plus(SERVICE_WORKS);
         }
         let latest = self.attempts.get(self.fence);
         latest.map_or(self.changed_at, |attempt| attempt.may_run_until().unwrap_or(attempt.at))

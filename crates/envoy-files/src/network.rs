@@ -4,11 +4,13 @@
 //! plus the time to send a stored response.
 
 use std::num::NonZeroU32;
+use std::time::Duration;
 
 use latchkey_core::config::{Config, Rule};
 use latchkey_core::network::{
-    LEASE_MIN_STATE_TIMEOUTS, TIMEOUT_MAX_MS, WRITE_LIVES_US, store_timeout_ms, timeout_needed_ms,
+    LEASE_MIN_STATE_TIMEOUTS, TIMEOUT_MAX_MS, WRITE_LIVES, store_timeout_ms, timeout_needed_ms,
 };
+use latchkey_core::time::micros;
 
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
@@ -79,9 +81,9 @@ impl Network {
             found.add(Lint::StateTimeoutTooShort, place("state.timeout_ms"), what, instead);
         }
 
-        // The store refuses a write that is older than `WRITE_LIVES_US`, whatever the timeouts are.
+        // The store refuses a write that is older than `WRITE_LIVES`, whatever the timeouts are.
         let write_ms = round_trip_ms + transfer_ms;
-        let lives_ms = WRITE_LIVES_US / 1_000;
+        let lives_ms = micros(WRITE_LIVES) / 1_000;
         if write_ms >= lives_ms {
             let what =
                 format!("a write takes up to {write_ms} ms, and expires after {lives_ms} ms");
@@ -100,7 +102,7 @@ impl Network {
         let timeout_ms = needed_ms.next_multiple_of(100).min(TIMEOUT_MAX_MS.into());
         let mut values = vec![format!("`state.timeout_ms` to {timeout_ms}")];
         let lease_ms = timeout_ms * LEASE_MIN_STATE_TIMEOUTS;
-        if config.rules.iter().any(|rule| rule.terms.lease_us < lease_ms * 1_000) {
+        if config.rules.iter().any(|rule| rule.terms.lease < Duration::from_millis(lease_ms)) {
             values.push(format!("`lease_ms` to {lease_ms} or more"));
         }
         if timeout_ms < needed_ms {

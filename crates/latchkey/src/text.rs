@@ -5,10 +5,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use latchkey_api::text::is_unseen;
 pub(crate) use latchkey_api::text::shown;
-use latchkey_core::time::SECOND_US;
+use latchkey_core::time::StoreTime;
 
 /// The last time with four digits for the year.
-const LAST_US: u64 = 253_402_300_799 * SECOND_US;
+const LAST: StoreTime = StoreTime::from_unix_s(253_402_300_799);
 
 /// The same JSON, with its remaining control characters escaped.
 pub(crate) fn shown_json(text: &str) -> String {
@@ -33,8 +33,8 @@ pub(crate) fn cut(text: &str, most: usize) -> String {
 }
 
 /// How long something is, roughly: 3s, 4m, 2h, 5d.
-pub(crate) fn span(us: u64) -> String {
-    let seconds = us / SECOND_US;
+pub(crate) fn span(duration: Duration) -> String {
+    let seconds = duration.as_secs();
     match seconds {
         0..60 => format!("{seconds}s"),
         60..3_600 => format!("{}m", seconds / 60),
@@ -43,20 +43,20 @@ pub(crate) fn span(us: u64) -> String {
     }
 }
 
-/// How long ago `at_us` was.
-pub(crate) fn age(at_us: u64, now_us: u64) -> String {
-    span(now_us.saturating_sub(at_us))
+/// How long ago `at` was.
+pub(crate) fn age(at: StoreTime, now: StoreTime) -> String {
+    span(now.since(at))
 }
 
 /// A time, in UTC: 2026-01-31T23:59:59Z.
-pub(crate) fn time(at_us: u64) -> String {
-    let at = UNIX_EPOCH + Duration::from_micros(at_us.min(LAST_US));
+pub(crate) fn time(at: StoreTime) -> String {
+    let at = UNIX_EPOCH + Duration::from_micros(at.min(LAST).0);
     humantime::format_rfc3339_seconds(at).to_string()
 }
 
 /// A time for a command that selects keys: 2026-01-31T23:59:59.123456Z. One second can have many keys.
-pub(crate) fn exact_time(at_us: u64) -> String {
-    let at = UNIX_EPOCH + Duration::from_micros(at_us.min(LAST_US));
+pub(crate) fn exact_time(at: StoreTime) -> String {
+    let at = UNIX_EPOCH + Duration::from_micros(at.min(LAST).0);
     humantime::format_rfc3339_micros(at).to_string()
 }
 
@@ -79,6 +79,9 @@ pub(crate) fn short(identity: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::time::SECOND;
+    use latchkey_core::time::micros;
+
     use super::*;
 
     #[test]
@@ -100,15 +103,19 @@ mod tests {
     #[test]
     fn spans_are_rough() {
         let found = [0, 3, 59, 60, 299, 3_600, 7_300, 86_399, 86_400, 500_000];
-        let found = found.map(|seconds| span(seconds * SECOND_US));
+        let found = found.map(|seconds| span(seconds * SECOND));
         assert_eq!(found, ["0s", "3s", "59s", "1m", "4m", "1h", "2h", "23h", "1d", "5d"]);
-        assert_eq!(age(5 * SECOND_US, 3 * SECOND_US), "0s", "clocks are not always one");
+        assert_eq!(
+            age(StoreTime(micros(5 * SECOND)), StoreTime(micros(3 * SECOND))),
+            "0s",
+            "clocks are not always one"
+        );
     }
 
     #[test]
     fn times_are_dates() {
-        assert_eq!(time(951_782_400 * SECOND_US), "2000-02-29T00:00:00Z");
-        assert_eq!(time(u64::MAX), "9999-12-31T23:59:59Z");
+        assert_eq!(time(StoreTime(micros(951_782_400 * SECOND))), "2000-02-29T00:00:00Z");
+        assert_eq!(time(StoreTime(u64::MAX)), "9999-12-31T23:59:59Z");
     }
 
     #[test]

@@ -9,6 +9,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, Hash, RandomState};
+use std::time::Duration;
 
 use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
@@ -22,8 +23,8 @@ const PERIODS_MAX: usize = 1024;
 pub(crate) struct Share<'a> {
     pub(crate) namespace: &'a str,
     pub(crate) rule: &'a str,
-    /// How long the store keeps each entry that counts towards this quota, in µs.
-    pub(crate) lifetime_us: u64,
+    /// How long the store keeps each entry that counts towards this quota.
+    pub(crate) lifetime: Duration,
 }
 
 /// The quotas for one kind of entry that unauthenticated senders cause, such as search index
@@ -64,7 +65,7 @@ impl Allowances {
         }
 
         let period = periods.entry(share_hash).or_insert_with(|| Period {
-            ends_at: now.plus(share.lifetime_us),
+            ends_at: now.plus(share.lifetime),
             subjects: HashSet::new(),
         });
         if period.subjects.len() < limit as usize {

@@ -7,24 +7,26 @@
 //! A new collection is one more row at the end of the list. The row is all that the
 //! [sweep](crate::tables::Sweep) needs to delete the collection's expired entries.
 
+use std::time::Duration;
+
 use CollectionKind::{Buffered, Log, OwnLayout, Table};
 use ExpiryRule::{ByOwner, Never, StoreDrops, SweptByField, SweptByHook, SweptByName};
-use latchkey_core::time::{DAY_US, MINUTE_US};
+use latchkey_core::time::MINUTE;
 
 /// How long statistics are shown after the end of their minute.
-pub const STATISTICS_KEPT_US: u64 = DAY_US;
+pub const STATISTICS_KEPT: Duration = Duration::from_hours(24);
 
 /// How long hourly statistics are shown.
-pub const HOURS_KEPT_US: u64 = 30 * DAY_US;
+pub const HOURS_KEPT: Duration = Duration::from_hours(30 * 24);
 
 /// How often a retry budget's stored limits are rewritten, to show that the budget is still in use.
-pub const BUDGET_REWRITTEN_US: u64 = 30 * MINUTE_US;
+pub const BUDGET_REWRITTEN: Duration = Duration::from_mins(30);
 
 /// How long a login session lasts while its user does nothing.
-pub const SESSION_IDLE_US: u64 = 30 * MINUTE_US;
+pub const SESSION_IDLE: Duration = Duration::from_mins(30);
 
 /// How long a settlement (a bulk decision on stuck keys) and its uploaded file are kept.
-pub const SETTLEMENT_KEPT_US: u64 = 7 * DAY_US;
+pub const SETTLEMENT_KEPT: Duration = Duration::from_hours(7 * 24);
 
 /// Makes [`Collection`] from rows of the form `Variant: "name in stores", kind, expiry;`.
 macro_rules! collections {
@@ -80,7 +82,7 @@ collections! {
     /// Request statistics, one entry for each server and minute. Two other kinds of entry are
     /// hidden from scans, and expire by TTL: hourly sums, and the ids that keep a gateway's
     /// statistics from being counted twice.
-    Statistics: "statistics", OwnLayout, SweptByName { after_us: MINUTE_US + STATISTICS_KEPT_US };
+    Statistics: "statistics", OwnLayout, SweptByName { after: MINUTE.saturating_add(STATISTICS_KEPT) };
 
     /// The audit log of operators' actions. Deleting old entries can take minutes, because the log
     /// records each deletion in its hash chain.
@@ -92,7 +94,7 @@ collections! {
 
     /// Browsers that are signed in.
     Sessions: "sessions", Table, SweptByField {
-        ends: &[End::at("ends_at_us"), End::after("used_at_us", SESSION_IDLE_US)],
+        ends: &[End::at("ends_at_us"), End::after("used_at_us", SESSION_IDLE)],
         in_doubt: InDoubt::Delete,
         if_damaged: IfDamaged::Delete,
     };
@@ -119,7 +121,7 @@ collections! {
     /// sweep deletes the entry that tracks an upload's progress, and the store expires the upload's
     /// other entries.
     Settlements: "settlements", Table, SweptByField {
-        ends: &[End::after("started_at_us", SETTLEMENT_KEPT_US)],
+        ends: &[End::after("started_at_us", SETTLEMENT_KEPT)],
         in_doubt: InDoubt::Wait,
         if_damaged: IfDamaged::Keep,
     };
@@ -136,7 +138,7 @@ collections! {
     /// The limits of retry budgets, kept as long as the statistics that count their retries. One
     /// more entry, which scans do not return, has the limits that operators have raised.
     Budgets: "budgets", Table, SweptByField {
-        ends: &[End::after("used_at_us", BUDGET_REWRITTEN_US + STATISTICS_KEPT_US)],
+        ends: &[End::after("used_at_us", BUDGET_REWRITTEN.saturating_add(STATISTICS_KEPT))],
         in_doubt: InDoubt::Delete,
         if_damaged: IfDamaged::Delete,
     };
@@ -232,8 +234,8 @@ pub enum ExpiryRule {
     /// Each entry's name begins with a time in s, so the expiry sweep scans only the oldest
     /// entries. It does so even while the store's clock is distrusted after a large jump.
     SweptByName {
-        /// How long a store entry lives after the timestamp that begins its storage name, in µs.
-        after_us: u64,
+        /// How long a store entry lives after the timestamp that begins its storage name.
+        after: Duration,
     },
     /// The collection has a custom layout, so the expiry sweep calls a hook of the module that
     /// writes it.
@@ -253,17 +255,17 @@ pub struct End {
     /// The JSON field from which a store entry's expiry is computed. It has a time in µs since the
     /// Unix epoch.
     pub field: &'static str,
-    /// How long after the time in its JSON `field` the store entry expires, in µs.
-    pub after_us: u64,
+    /// How long after the time in its JSON `field` the store entry expires.
+    pub after: Duration,
 }
 
 impl End {
     const fn at(field: &'static str) -> Self {
-        Self { field, after_us: 0 }
+        Self { field, after: Duration::ZERO }
     }
 
-    const fn after(field: &'static str, after_us: u64) -> Self {
-        Self { field, after_us }
+    const fn after(field: &'static str, after: Duration) -> Self {
+        Self { field, after }
     }
 }
 

@@ -10,10 +10,11 @@
 //! the queue.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
-use latchkey_core::time::{HOUR_US, MINUTE_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tracing::warn;
@@ -24,11 +25,11 @@ use crate::{Collection, Kept, Name, StoreError};
 
 /// How long a server may take to write an expired key's audit entry before another server tries, in
 /// µs.
-const TAKEN_US: u64 = MINUTE_US;
+const TAKEN: Duration = Duration::from_mins(1);
 
-/// How long an expired key's [`Expiry`] is kept after it is written to the audit log, in µs. If the
+/// How long an expired key's [`Expiry`] is kept after it is written to the audit log. If the
 /// key's record could not be deleted, this keeps the next sweep from logging the key again.
-const REPORTED_US: u64 = HOUR_US;
+const REPORTED: Duration = Duration::from_hours(1);
 
 /// What the audit log needs about a key that has expired with an unknown outcome. It omits the
 /// client's key, which can decrypt responses.
@@ -48,14 +49,14 @@ pub struct Expiry {
     pub upstream_key: String,
     /// The id of the key's latest execution in the gateway's log.
     pub request_id: String,
-    /// When the key was first used, in µs.
-    pub created_at_us: u64,
-    /// When a server found that the key had expired, in µs.
+    /// When the key was first used.
+    pub created_at_us: StoreTime,
+    /// When a server found that the key had expired.
     #[serde(default)]
-    noted_at_us: u64,
-    /// When a server began to write the key's audit entry, in µs.
+    noted_at_us: StoreTime,
+    /// When a server began to write the key's audit entry.
     #[serde(default)]
-    taken_at_us: Option<u64>,
+    taken_at_us: Option<StoreTime>,
 }
 
 impl Expiry {
@@ -75,8 +76,8 @@ impl Expiry {
             label: subject.label.clone(),
             upstream_key: record.candidate.derived_key.clone(),
             request_id: subject.request_id.clone(),
-            created_at_us: record.created_at.0,
-            noted_at_us: moment.now.0,
+            created_at_us: record.created_at,
+            noted_at_us: moment.now,
             taken_at_us: None,
         })
     }
@@ -86,14 +87,14 @@ impl Expiry {
     fn name(&self) -> Name {
         let digest = Sha256::new()
             .chain_update(&self.identity)
-            .chain_update(self.created_at_us.to_be_bytes());
+            .chain_update(self.created_at_us.0.to_be_bytes());
         Name(digest.finalize().into())
     }
 
-    /// Whether the expiry was found at least `age_us` ago, and no server has just reserved it.
-    fn can_be_taken(&self, age_us: u64, now: StoreTime) -> bool {
-        let is_old_enough = self.noted_at_us.abs_diff(now.0) >= age_us;
-        let is_taken = self.taken_at_us.is_some_and(|at_us| at_us.abs_diff(now.0) < TAKEN_US);
+    /// Whether the expiry was found at least `age` ago, and no server has just reserved it.
+    fn can_be_taken(&self, age: Duration, now: StoreTime) -> bool {
+        let is_old_enough = self.noted_at_us.distance(now) >= age;
+        let is_taken = self.taken_at_us.is_some_and(|at| at.distance(now) < TAKEN);
         is_old_enough && !is_taken
     }
 
@@ -166,19 +167,23 @@ impl ExpiryNotes {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn take(&self, limit: usize) -> Result<Vec<Expiry>, StoreError> {
-        self.take_of_age(0, limit).await
+        self.take_of_age(Duration::ZERO, limit).await
     }
 
     /// Reserves up to `limit` expired keys that need an audit log entry, and were found at least
-    /// `age_us` ago.
+    /// `age` ago.
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn take_of_age(&self, age_us: u64, limit: usize) -> Result<Vec<Expiry>, StoreError> {
+    pub async fn take_of_age(
+        &self,
+        age: Duration,
+        limit: usize,
+    ) -> Result<Vec<Expiry>, StoreError> {
         let listed = self.side_data.store.list(Collection::Expired, None, limit).await?;
         let names: Vec<_> = listed.into_iter().map(|(name, _)| name).collect();
 
-        let take = |_, text: Option<&str>, moment: Moment| reserve(text, age_us, moment.now);
+        let take = |_, text: Option<&str>, moment: Moment| reserve(text, age, moment.now);
 
         let mut taken = Vec::new();
         for answer in self.side_data.update_all(Collection::Expired, &names, take).await {
@@ -200,21 +205,21 @@ impl ExpiryNotes {
         let finish = |_, _: Option<&str>, moment: Moment| {
             // An entry with an expiry time leaves the store's list, and so this queue. The empty
             // entry only keeps the key from being queued again.
-            let kept = Kept::Until(moment.now.plus(REPORTED_US));
+            let kept = Kept::Until(moment.now.plus(REPORTED));
             (Some(Text::Put(String::new(), kept)), ())
         };
         self.side_data.update_all(Collection::Expired, &names, finish).await.into_iter().collect()
     }
 }
 
-/// Reserves the queued expiry in `text` for this server, if it is at least `age_us` old and free.
+/// Reserves the queued expiry in `text` for this server, if it is at least `age` old and free.
 /// Returns what to write, and the reserved expiry.
-fn reserve(text: Option<&str>, age_us: u64, now: StoreTime) -> (Option<Text>, Option<Expiry>) {
+fn reserve(text: Option<&str>, age: Duration, now: StoreTime) -> (Option<Text>, Option<Expiry>) {
     let Some(mut expiry) = text.and_then(Expiry::parse) else { return (None, None) };
-    if !expiry.can_be_taken(age_us, now) {
+    if !expiry.can_be_taken(age, now) {
         return (None, None);
     }
 
-    expiry.taken_at_us = Some(now.0);
+    expiry.taken_at_us = Some(now);
     (Some(Text::Put(expiry.text(), Kept::Listed)), Some(expiry))
 }

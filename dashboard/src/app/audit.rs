@@ -286,7 +286,7 @@ fn row(app: App, query: &AuditQuery, act: &Act) -> AnyView {
 
     view! {
         <tr data-number=entry.number>
-            <td><Ago app at_us=entry.at_us /></td>
+            <td><Ago app at=entry.at_us /></td>
             <th scope="row" title=format!("From {}, request {}", entry.address, entry.request)>
                 {entry.who()}
             </th>

@@ -1,6 +1,9 @@
 //! Says on every page that the store has lost data, until an operator acknowledges it.
 
+use std::time::Duration;
+
 use latchkey_api::data_loss::{Acknowledge, StoreLoss, StoreStatus};
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use super::App;
@@ -32,7 +35,7 @@ pub(crate) fn DataLossBanner(app: App) -> impl IntoView {
 fn LossNotice(app: App, loss: StoreLoss) -> impl IntoView {
     let from = date_and_time(loss.from_us);
     // Times are shown in whole seconds. Round the end up, so that they cover the whole loss.
-    let until = date_and_time(loss.until_us.saturating_add(999_999));
+    let until = date_and_time(loss.until_us.plus(Duration::from_micros(999_999)));
     let title = format!("The store has lost keys from {from} to {until}");
     app.announce(title.clone());
 
@@ -42,7 +45,7 @@ fn LossNotice(app: App, loss: StoreLoss) -> impl IntoView {
         loss.cause,
         loss.consequence()
     );
-    let form = app.may_change().then(|| view! { <AcknowledgeForm app until_us=loss.until_us /> });
+    let form = app.may_change().then(|| view! { <AcknowledgeForm app until=loss.until_us /> });
 
     view! { <Notice tone=Tone::Bad title detail>{form}</Notice> }
 }
@@ -51,14 +54,14 @@ fn LossNotice(app: App, loss: StoreLoss) -> impl IntoView {
 fn AcknowledgeForm(
     app: App,
     /// The end of the loss that you acknowledge.
-    until_us: u64,
+    until: StoreTime,
 ) -> impl IntoView {
     let reason = RwSignal::new(String::new());
     let busy = RwSignal::new(false);
     let last_failure = RwSignal::new(None);
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        let body = Acknowledge { until_us, reason: reason.get_untracked() };
+        let body = Acknowledge { until_us: until, reason: reason.get_untracked() };
         send_once(busy, async move {
             match fetch::post("/store/acknowledge", &body).await {
                 Ok(StoreStatus { loss }) => app.loss.set(loss),

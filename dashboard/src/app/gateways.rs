@@ -5,6 +5,8 @@
 //! their gateway. A worker is *live* if it has called in the last minute. Replicas can share a
 //! name, so a gateway's silent workers get a row of their own.
 
+use std::time::Duration;
+
 use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
 use leptos::prelude::*;
 
@@ -140,7 +142,7 @@ fn row(workers: &[&GatewayWorker]) -> Option<AnyView> {
     }
 
     let (tone, text) = if latest.live { (Tone::Good, "Live") } else { (Tone::Warn, "Silent") };
-    let ago = format!(" {} ago", time::span(latest.silent_s.saturating_mul(US_PER_S)));
+    let ago = format!(" {} ago", time::span(Duration::from_secs(latest.silent_s)));
     // Of a gateway that stopped long ago, servers may know only the name.
     let number =
         |number| if latest.worker.is_empty() { String::new() } else { time::count(number) };

@@ -36,6 +36,7 @@ use std::time::Duration;
 
 use latchkey_api::access::Me;
 use latchkey_api::data_loss::StoreLoss;
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use crate::logic::actions::barred;
@@ -91,7 +92,7 @@ pub(crate) struct App {
     pub(crate) alert: RwSignal<Option<Alert>>,
     /// The browser's time in ms since the Unix epoch, updated once a second.
     pub(crate) second: RwSignal<u64>,
-    /// How far the store's clock is ahead of the browser's, in µs.
+    /// How far the store's clock is ahead of the browser's.
     pub(crate) ahead_us: RwSignal<i64>,
     /// How many keys are stuck, if known.
     pub(crate) stuck: RwSignal<Option<StuckKeys>>,
@@ -177,19 +178,19 @@ impl App {
         self.me().is_some_and(|me| barred(&me).is_none())
     }
 
-    /// The time now on the clock of the server's database (the store), in µs. A view that reads it
+    /// The time now on the clock of the server's database (the store). A view that reads it
     /// is redrawn every second.
-    pub(crate) fn store_now(self) -> u64 {
-        (self.second.get() * 1_000).saturating_add_signed(self.ahead_us.get())
+    pub(crate) fn store_now(self) -> StoreTime {
+        StoreTime((self.second.get() * 1_000).saturating_add_signed(self.ahead_us.get()))
     }
 
-    /// Sets the offset of the store's clock from `now_us`, the store's time in a response.
-    pub(crate) fn sync_clock(self, now_us: u64) {
+    /// Sets the offset of the store's clock from `now`, the store's time in a response.
+    pub(crate) fn sync_clock(self, now: StoreTime) {
         let ours = browser::dom::now_ms() * 1_000;
-        let ahead = now_us.cast_signed().saturating_sub(ours.cast_signed());
+        let ahead_us = now.0.cast_signed().saturating_sub(ours.cast_signed());
         // Ignore up to half a second, which may be network delay, so that ages do not flicker.
-        if self.ahead_us.get_untracked().abs_diff(ahead) > 500_000 {
-            self.ahead_us.set(ahead);
+        if self.ahead_us.get_untracked().abs_diff(ahead_us) > 500_000 {
+            self.ahead_us.set(ahead_us);
         }
     }
 

@@ -194,7 +194,7 @@ fn row(app: App, outage_keys: &KeyQuery, waiting: &WaitingClient) -> AnyView {
                 </a>
             </th>
             <NumberCell label="Open keys" text=count(waiting.keys) />
-            <td class="number" data-label="Has waited for"><Age app at_us=waiting.since_us /></td>
+            <td class="number" data-label="Has waited for"><Age app at=waiting.since_us /></td>
             <td data-label="Still retries">{if waiting.is_retrying { "Yes" } else { "No" }}</td>
         </tr>
     }

@@ -54,7 +54,7 @@ fn row(app: App, event: &RefusedEvent) -> AnyView {
     view! {
         <tr>
             <th scope="row"><code>{id.to_owned()}</code></th>
-            <td><Ago app at_us=event.last_at_us /></td>
+            <td><Ago app at=event.last_at_us /></td>
             <td>{reason(event)}</td>
             <td>{event.rule.clone()}</td>
             <td>{words::client(&event.client).to_owned()}</td>

@@ -7,6 +7,7 @@ use latchkey_api::csv::csv_line;
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::operations::Operated;
 use latchkey_api::keys::{KeyState, KeySummary};
+use latchkey_api::time::StoreTime;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::words;
@@ -34,7 +35,7 @@ impl Task {
 
     /// The keys of a `selection` that the dialog sends. `force` includes running keys.
     ///
-    /// A release leaves out the keys whose wait lasts beyond `waits_ended_by_us`. If their wait
+    /// A release leaves out the keys whose wait lasts beyond `waits_ended_by`. If their wait
     /// ended unseen, the server would release more keys than the button has named. It also leaves
     /// out those that [`stand_apart`].
     #[must_use]
@@ -42,14 +43,14 @@ impl Task {
         self,
         selection: &[KeySummary],
         force: bool,
-        waits_ended_by_us: u64,
+        waits_ended_by: StoreTime,
     ) -> Vec<&KeySummary> {
         if self != Self::Decide(KeyAction::Release) {
             return selection.iter().collect();
         }
 
         let is_ready = |key: &&KeySummary| {
-            has_waited(key, waits_ended_by_us) && (force || key.state != KeyState::InProgress)
+            has_waited(key, waits_ended_by) && (force || key.state != KeyState::InProgress)
         };
         let are_some_apart = stand_apart(selection) > 0;
         let others = selection.iter().filter(|key| !(are_some_apart && key.earlier_unknown));
@@ -71,8 +72,8 @@ impl Task {
 
 /// Whether the time for which the service may still work on `key` is over at `at_us`.
 #[must_use]
-pub fn has_waited(key: &KeySummary, at_us: u64) -> bool {
-    key.may_run_until_us.is_none_or(|until_us| until_us <= at_us)
+pub fn has_waited(key: &KeySummary, at: StoreTime) -> bool {
+    key.may_run_until_us.is_none_or(|until| until <= at)
 }
 
 /// How many keys of a `selection` have an earlier attempt that may have gone through, while the
@@ -187,18 +188,24 @@ mod tests {
     fn a_release_neither_sends_nor_promises_the_keys_that_must_wait() {
         let selection = [
             key("ready", KeyState::Held),
-            KeySummary { may_run_until_us: Some(7), ..key("timed-out", KeyState::Held) },
+            KeySummary { may_run_until_us: Some(StoreTime(7)), ..key("timed-out", KeyState::Held) },
             key("running", KeyState::InProgress),
         ];
         let sent = |task: Task, force| -> Vec<_> {
-            task.keys_to_send(&selection, force, 6).iter().map(|key| key.identity.clone()).collect()
+            task.keys_to_send(&selection, force, StoreTime(6))
+                .iter()
+                .map(|key| key.identity.clone())
+                .collect()
         };
 
         let release = Task::Decide(KeyAction::Release);
         assert_eq!(sent(release, false), ["ready"]);
         assert_eq!(sent(release, true), ["ready", "running"]);
         assert_eq!(sent(Task::Keep, false).len(), 3);
-        assert_eq!(release.keys_to_send(&selection, false, 7), [&selection[0], &selection[1]]);
+        assert_eq!(
+            release.keys_to_send(&selection, false, StoreTime(7)),
+            [&selection[0], &selection[1]]
+        );
         assert_eq!(release.selection_button(163), "Release up to 163 keys");
     }
 
@@ -208,8 +215,8 @@ mod tests {
         let release = Task::Decide(KeyAction::Release);
 
         let mixed = [twice.clone(), key("once", KeyState::Held)];
-        assert_eq!(release.keys_to_send(&mixed, true, 0), [&mixed[1]]);
-        assert_eq!(release.keys_to_send(&[twice.clone(), twice], false, 0).len(), 2);
+        assert_eq!(release.keys_to_send(&mixed, true, StoreTime(0)), [&mixed[1]]);
+        assert_eq!(release.keys_to_send(&[twice.clone(), twice], false, StoreTime(0)).len(), 2);
     }
 
     #[test]

@@ -55,13 +55,15 @@ pub fn acts(entries: &[AuditEntry], query: &AuditQuery) -> Vec<Act> {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_api::time::StoreTime;
+
     use super::*;
     use latchkey_api::audit::Action;
 
     fn entry(number: u64, intent: Option<u64>) -> AuditEntry {
         AuditEntry {
             number,
-            at_us: number,
+            at_us: StoreTime(number),
             phase: if intent.is_some() { Phase::Outcome } else { Phase::Intent },
             intent,
             action: Action::Release.into(),

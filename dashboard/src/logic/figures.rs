@@ -43,7 +43,7 @@ pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
 fn period(statistics: &Statistics) -> String {
     let minutes = statistics.to_s.saturating_sub(statistics.from_s) / 60;
     // The server reads its clock last, so a new span can have begun by then.
-    let ends_now = statistics.to_s + statistics.width_s > statistics.now_us / 1_000_000;
+    let ends_now = statistics.to_s + statistics.width_s > statistics.now_us.unix_s();
     match WINDOWS.iter().find(|(window, _)| *window == minutes) {
         Some((_, name)) if ends_now => format!("Last {name}"),
         Some(_) | None => "Chosen time".to_owned(),

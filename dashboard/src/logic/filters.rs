@@ -1,8 +1,11 @@
 //! Filters are in the URL: you can share a view, bookmark it, and go back to it.
 
+use std::time::Duration;
+
 use latchkey_api::Named as _;
 use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause, KeyQuery, KeyState};
 use latchkey_api::text::in_reading_order;
+use latchkey_api::time::StoreTime;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -87,7 +90,7 @@ pub fn narrows(query: &KeyQuery) -> bool {
 /// Each filter of `query`. `write_time` writes a time for people.
 ///
 /// They are read from the address and not from the fields, so that no filter can hide keys unseen.
-pub fn active(query: &KeyQuery, write_time: fn(u64) -> String) -> Vec<ActiveFilter> {
+pub fn active(query: &KeyQuery, write_time: fn(StoreTime) -> String) -> Vec<ActiveFilter> {
     let fields: Vec<(String, String)> = read(&write(query));
 
     let mut filters = Vec::new();
@@ -106,7 +109,12 @@ pub fn active(query: &KeyQuery, write_time: fn(u64) -> String) -> Vec<ActiveFilt
 }
 
 /// What people read for the field `name` of `query`, which has this `value` in the address.
-fn describe(query: &KeyQuery, name: &str, value: &str, write_time: fn(u64) -> String) -> String {
+fn describe(
+    query: &KeyQuery,
+    name: &str,
+    value: &str,
+    write_time: fn(StoreTime) -> String,
+) -> String {
     let number = value.parse::<u64>().unwrap_or_default();
     let yes_or_no = if value == "true" { "yes" } else { "no" };
     let text = if value.is_empty() { "none" } else { value };
@@ -121,15 +129,15 @@ fn describe(query: &KeyQuery, name: &str, value: &str, write_time: fn(u64) -> St
         "rule" => format!("Rule: {text}"),
         "client" => format!("Client: {}", words::client(value)),
         "gateway" => format!("Gateway: {text}"),
-        "age_min_s" => format!("Older than: {}", time::span(number.saturating_mul(1_000_000))),
+        "age_min_s" => format!("Older than: {}", time::span(Duration::from_secs(number))),
         "attempt_min" => format!("Attempts: at least {text}"),
         "namespace" => format!("Namespace: {text}"),
         "host" => format!("Host: {text}"),
         "method" => format!("Method: {text}"),
         "path" => format!("Path: {text}"),
         "status" => format!("Status: {text}"),
-        "from_us" => format!("Since: {}", write_time(number)),
-        "until_us" => format!("Until: {}", write_time(number)),
+        "from_us" => format!("Since: {}", write_time(StoreTime(number))),
+        "until_us" => format!("Until: {}", write_time(StoreTime(number))),
         "earlier_unknown" => format!("Earlier unknown attempt: {yes_or_no}"),
         _ => format!("{name}: {text}"),
     }
@@ -161,8 +169,8 @@ mod tests {
             host: Some("shop.example".into()),
             path: Some("/orders/{id}/pay".into()),
             status: Some(500),
-            from_us: Some(1_798_675_199_000_001),
-            until_us: Some(1_798_675_199_999_999),
+            from_us: Some(StoreTime(1_798_675_199_000_001)),
+            until_us: Some(StoreTime(1_798_675_199_999_999)),
             earlier_unknown: Some(false),
             sort: Some(SortBy::Age),
             reverse: Some(true),

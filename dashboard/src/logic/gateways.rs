@@ -4,6 +4,8 @@ pub use latchkey_api::gateways::{Fleet, fleet};
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use latchkey_api::time::StoreTime;
+
     use super::*;
     use latchkey_api::gateways::{GatewayList, GatewayWorker};
     use latchkey_api::keys::{Headline, KeyState, KeySummary};
@@ -40,15 +42,15 @@ pub(crate) mod tests {
             proposed_change: None,
             proposal_id: None,
             attempt: 1,
-            attempt_at_us: 1_000,
+            attempt_at_us: StoreTime(1_000),
             earlier_unknown: false,
             sent: 1,
             attempts_max: 3,
             gateway: "edge".to_owned(),
             last_status: None,
-            created_at_us: 1_000,
-            changed_at_us: 2_000,
-            expires_at_us: 0,
+            created_at_us: StoreTime(1_000),
+            changed_at_us: StoreTime(2_000),
+            expires_at_us: StoreTime(0),
             resolved_retention_us: 0,
             lease_left_us: None,
             listening_until_us: None,

@@ -2,18 +2,19 @@
 
 use latchkey_api::text::many;
 pub use latchkey_api::text::{count, size, span};
+use latchkey_api::time::{StoreTime, micros};
 
-/// How long before `now_us` the time `at_us` was. Clocks differ a little, so a time in the future
+/// How long before `now` the time `at` was. Clocks differ a little, so a time in the future
 /// counts as now.
 #[must_use]
-pub fn age(at_us: u64, now_us: u64) -> String {
-    span(now_us.saturating_sub(at_us))
+pub fn age(at: StoreTime, now: StoreTime) -> String {
+    span(now.since(at))
 }
 
-/// The time from `now_us` until `at_us`, if that is in the future.
+/// The time from `now` until `at`, if that is in the future.
 #[must_use]
-pub fn left(at_us: u64, now_us: u64) -> Option<String> {
-    at_us.checked_sub(now_us).filter(|left| *left > 0).map(span)
+pub fn left(at: StoreTime, now: StoreTime) -> Option<String> {
+    (at > now).then(|| span(at.since(now)))
 }
 
 /// The time of day, of seconds since the Unix epoch.
@@ -60,18 +61,18 @@ pub fn day(at_s: u64) -> String {
 
 /// The local time of day, after its day unless that is today: `15:23:07` or `Dec 30 15:23:07`.
 #[must_use]
-pub fn clock_with_day(at_us: u64, now_us: u64, to_local: fn(u64) -> u64) -> String {
-    let at_s = to_local(at_us / 1_000_000);
-    let is_today = at_s / 86_400 == to_local(now_us / 1_000_000) / 86_400;
+pub fn clock_with_day(at: StoreTime, now: StoreTime, to_local: fn(u64) -> u64) -> String {
+    let at_s = to_local(at.unix_s());
+    let is_today = at_s / 86_400 == to_local(now.unix_s()) / 86_400;
     if is_today { clock(at_s) } else { format!("{} {}", day(at_s), clock(at_s)) }
 }
 
 /// A time as commands read it: `2026-12-30T00:47:39.123456Z`.
 #[must_use]
-pub fn utc(at_us: u64) -> String {
-    let at_s = at_us / 1_000_000;
+pub fn utc(at: StoreTime) -> String {
+    let at_s = at.unix_s();
     let Date { year, month, day } = Date::of(at_s);
-    format!("{year}-{month:02}-{day:02}T{}.{:06}Z", clock(at_s), at_us % 1_000_000)
+    format!("{year}-{month:02}-{day:02}T{}.{:06}Z", clock(at_s), at.0 % 1_000_000)
 }
 
 /// The name of the local zone at `at_s`: `UTC`, `UTC+1` or `UTC-3:30`.
@@ -88,11 +89,11 @@ pub fn zone(at_s: u64, to_local: fn(u64) -> u64) -> String {
     }
 }
 
-/// How long to wait from `now_us` until `at_us`, if that is in the future. It rounds up, so nobody
+/// How long to wait from `now` until `at`, if that is in the future. It rounds up, so nobody
 /// acts too early.
 #[must_use]
-pub fn wait(at_us: u64, now_us: u64) -> Option<String> {
-    let minutes = at_us.saturating_sub(now_us).div_ceil(60_000_000);
+pub fn wait(at: StoreTime, now: StoreTime) -> Option<String> {
+    let minutes = micros(at.since(now)).div_ceil(60_000_000);
     (minutes > 0).then(|| format!("Wait {}.", many(minutes, "more minute")))
 }
 
@@ -141,26 +142,28 @@ const fn fits_form(byte: u8, wanted: u8) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     const S: u64 = 1_000_000;
 
     #[test]
     fn spans_have_at_most_two_units() {
-        assert_eq!(span(0), "0 s");
-        assert_eq!(span(59 * S + 999_999), "59 s");
-        assert_eq!(span(60 * S), "1 min");
-        assert_eq!(span(200 * S), "3 min 20 s");
-        assert_eq!(span(3_600 * S), "1 h");
-        assert_eq!(span(7_500 * S), "2 h 5 min");
-        assert_eq!(span(86_400 * S * 2 + 3_600 * S * 4 + 59 * S), "2 d 4 h");
+        assert_eq!(span(Duration::ZERO), "0 s");
+        assert_eq!(span(Duration::from_micros(59 * S + 999_999)), "59 s");
+        assert_eq!(span(Duration::from_micros(60 * S)), "1 min");
+        assert_eq!(span(Duration::from_micros(200 * S)), "3 min 20 s");
+        assert_eq!(span(Duration::from_micros(3_600 * S)), "1 h");
+        assert_eq!(span(Duration::from_micros(7_500 * S)), "2 h 5 min");
+        assert_eq!(span(Duration::from_micros(86_400 * S * 2 + 3_600 * S * 4 + 59 * S)), "2 d 4 h");
     }
 
     #[test]
     fn a_future_time_has_no_age() {
-        assert_eq!(age(5 * S, 3 * S), "0 s");
-        assert_eq!(left(5 * S, 3 * S).as_deref(), Some("2 s"));
-        assert_eq!(left(3 * S, 3 * S), None);
+        assert_eq!(age(StoreTime(5 * S), StoreTime(3 * S)), "0 s");
+        assert_eq!(left(StoreTime(5 * S), StoreTime(3 * S)).as_deref(), Some("2 s"));
+        assert_eq!(left(StoreTime(3 * S), StoreTime(3 * S)), None);
     }
 
     #[test]
@@ -171,7 +174,7 @@ mod tests {
 
     #[test]
     fn commands_get_times_in_utc() {
-        let times = [0, 1_709_251_199 * S + 999_999, 1_798_761_599 * S].map(utc);
+        let times = [0, 1_709_251_199 * S + 999_999, 1_798_761_599 * S].map(StoreTime).map(utc);
         assert_eq!(
             times,
             [
@@ -186,8 +189,14 @@ mod tests {
     fn a_time_has_its_day_unless_that_is_today_in_the_local_zone() {
         let at_us = 84_600 * S;
         let an_hour_later_us = at_us + 3_600 * S;
-        assert_eq!(clock_with_day(at_us, an_hour_later_us, |at_s| at_s), "Jan 1 23:30:00");
-        assert_eq!(clock_with_day(at_us, an_hour_later_us, |at_s| at_s + 3_600), "00:30:00");
+        assert_eq!(
+            clock_with_day(StoreTime(at_us), StoreTime(an_hour_later_us), |at_s| at_s),
+            "Jan 1 23:30:00"
+        );
+        assert_eq!(
+            clock_with_day(StoreTime(at_us), StoreTime(an_hour_later_us), |at_s| at_s + 3_600),
+            "00:30:00"
+        );
     }
 
     #[test]
@@ -199,9 +208,9 @@ mod tests {
 
     #[test]
     fn a_wait_is_rounded_up_to_minutes() {
-        assert_eq!(wait(121 * S, 0).as_deref(), Some("Wait 3 more minutes."));
-        assert_eq!(wait(S, 0).as_deref(), Some("Wait 1 more minute."));
-        assert_eq!(wait(S, S), None);
+        assert_eq!(wait(StoreTime(121 * S), StoreTime(0)).as_deref(), Some("Wait 3 more minutes."));
+        assert_eq!(wait(StoreTime(S), StoreTime(0)).as_deref(), Some("Wait 1 more minute."));
+        assert_eq!(wait(StoreTime(S), StoreTime(S)), None);
     }
 
     #[test]

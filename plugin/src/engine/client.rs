@@ -6,6 +6,8 @@
 //! runs, and the client gets that *fresh* response, usually once the server has stored it. The
 //! methods here do no I/O: they push commands for Envoy to `out`.
 
+use std::time::Duration;
+
 use latchkey_core::config::Rule;
 use latchkey_core::http::hint::Hint;
 use latchkey_core::key;
@@ -13,17 +15,18 @@ use latchkey_core::operation::{Claim, Verdict};
 use latchkey_core::record::Outcome;
 
 use super::Command;
-use super::admission::OVERLOAD_WAIT_MAX_US;
+use super::admission::OVERLOAD_WAIT_MAX;
 use super::admission::delay::Delay;
 use super::execution::{Execution, FreshResponse, NO_DEADLINE, Report, Stage};
 use super::policy::Policy;
 use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
+use crate::time::Instant;
 
 /// The verdict "another request is running", where the gateway decides that itself. No response
 /// shows the two times, so they are 0.
 pub(super) const IN_PROGRESS: Verdict<Outcome> =
-    Verdict::InProgress { age_us: 0, lease_left_us: 0 };
+    Verdict::InProgress { age: Duration::ZERO, lease_left: Duration::ZERO };
 
 /// Whether an outcome is stored when its client gets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,34 +80,34 @@ impl Execution {
     pub(super) fn check_client_deadline(
         &mut self,
         rule: &Rule,
-        now_us: u64,
+        now: Instant,
         delay: &Delay,
         is_outage: bool,
         out: &mut Vec<Command>,
     ) {
         // How long the worker itself has been too busy, since the client began to wait.
-        let delay_us = delay.lost_us().saturating_sub(self.lost_before_us);
-        let now_without_delay_us = now_us.saturating_sub(delay_us.min(OVERLOAD_WAIT_MAX_US));
+        let lost = delay.lost().saturating_sub(self.lost_before);
+        let now_without_delay = now.minus(lost.min(OVERLOAD_WAIT_MAX));
 
         match self.stage {
-            Stage::Claiming { give_up_us, .. } if now_us >= give_up_us => {
-                let cannot_wait_longer = !self.policy().may_queue
-                    || now_us.saturating_sub(self.arrived_us) >= OVERLOAD_WAIT_MAX_US;
-                let has_server_had_its_time = now_us.saturating_sub(delay_us) >= give_up_us;
+            Stage::Claiming { give_up_at, .. } if now >= give_up_at => {
+                let cannot_wait_longer =
+                    !self.policy().may_queue || now.since(self.arrived_at) >= OVERLOAD_WAIT_MAX;
+                let has_server_had_its_time = now.minus(lost) >= give_up_at;
                 if !has_server_had_its_time && !cannot_wait_longer {
                     return;
                 }
 
                 // Only a failed server may let a request pass unguarded. A missing reply shows a
                 // failure only if the worker was fast enough to get it.
-                let was_worker_slow = delay.was_slow_since(self.lost_before_us);
-                if is_outage || (self.has_missed_reply(now_us) && !was_worker_slow) {
+                let was_worker_slow = delay.was_slow_since(self.lost_before);
+                if is_outage || (self.has_missed_reply(now) && !was_worker_slow) {
                     self.give_up(rule, state_failure(rule, &self.claim), out);
                 } else if cannot_wait_longer {
                     self.give_up_as_overloaded(rule, out);
                 }
             }
-            Stage::Reporting { answer_by_us, .. } if now_without_delay_us >= answer_by_us => {
+            Stage::Reporting { answer_by, .. } if now_without_delay >= answer_by => {
                 self.answer_with_fresh_response(Stored::NotInTime, out);
             }
             Stage::Claiming { .. }
@@ -145,13 +148,13 @@ impl Execution {
 
     /// Gives the client the response of its own execution, unless the client already has it.
     pub(super) fn answer_with_fresh_response(&mut self, stored: Stored, out: &mut Vec<Command>) {
-        let Stage::Reporting { report, response, answer_by_us } = &mut self.stage else { return };
+        let Stage::Reporting { report, response, answer_by } = &mut self.stage else { return };
         let unstored = stored == Stored::NotInTime;
 
         // Count the unstored outcome even if the client already has its response. Clearing the
         // deadline prevents a second count.
-        if unstored && *answer_by_us != NO_DEADLINE {
-            *answer_by_us = NO_DEADLINE;
+        if unstored && *answer_by != NO_DEADLINE {
+            *answer_by = NO_DEADLINE;
             out.push(Command::Count(Metric::Unstored));
         }
 

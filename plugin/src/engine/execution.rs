@@ -8,6 +8,8 @@
 //! renews. An *operation* is one message to the server, such as a claim, a renewal or a report. A
 //! *ledger* counts the memory of a worker's executions, for each client.
 
+use std::time::Duration;
+
 use latchkey_core::config::UpstreamKey;
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::fingerprint::{Fingerprint, Secret};
@@ -27,10 +29,11 @@ use super::memory::Ledger;
 use super::policy::Policy;
 use crate::request::{Digests, Guarded, Send, add_deliveries, header_bytes};
 use crate::responses::{HttpResponse, ResponseFacts};
+use crate::time::Instant;
 
-/// The `answer_by_us` of a [`Stage::Reporting`] whose outcome must not count as unstored: it was
+/// The `answer_by` of a [`Stage::Reporting`] whose outcome must not count as unstored: it was
 /// counted already, or the report is about a response that came after the timeout.
-pub(super) const NO_DEADLINE: u64 = u64::MAX;
+pub(super) const NO_DEADLINE: Instant = Instant::NEVER;
 
 /// One request, from its claim to the report of its outcome.
 #[derive(Debug)]
@@ -67,12 +70,12 @@ pub(super) struct Execution {
     /// The claim that the execution sends to the server.
     pub(super) claim: Claim,
     /// When the whole request had arrived, on our clock.
-    pub(super) arrived_us: u64,
+    pub(super) arrived_at: Instant,
     /// When the latest call to the upstream began. 0 before the first call.
-    pub(super) called_us: u64,
+    pub(super) called_at: Instant,
     /// How much time the worker had lost when the client began to wait for the server. What it
     /// loses after that does not count against the server.
-    pub(super) lost_before_us: u64,
+    pub(super) lost_before: Duration,
     /// The client's name in the original claim, to which memory stays charged. Set when the server
     /// asks for a changed claim, which may identify the client by another name.
     pub(super) first_client: Option<String>,
@@ -82,7 +85,7 @@ pub(super) struct Execution {
     pub(super) lease: Lease,
     /// When the last operation sent to the server can no longer take effect, on the gateway's
     /// clock. 0 until the first operation is sent.
-    pub(super) void_us: u64,
+    pub(super) void_at: Instant,
     /// Whether the server has replied that this retry must first be charged to a retry budget,
     /// which is slow. The claim then moves to the queue for retries.
     pub(super) needs_retry_token: bool,
@@ -127,7 +130,7 @@ pub(super) enum InternalRedirect {
     /// Envoy has ended the HTTP stream for an internal redirect. The redirect's new stream must
     /// take over the execution before this deadline.
     AwaitsStream {
-        deadline_us: u64,
+        deadline: Instant,
     },
     /// The HTTP stream that Envoy creates for an internal redirect has taken over the execution, or
     /// the deadline for that has passed.
@@ -138,7 +141,7 @@ pub(super) enum InternalRedirect {
 #[derive(Debug, Default)]
 pub(super) struct Failures {
     pub(super) count: usize,
-    pub(super) pause_until_us: u64,
+    pub(super) pause_until: Instant,
 }
 
 /// How far an execution has come.
@@ -147,14 +150,14 @@ pub(super) enum Stage {
     /// The execution asks the server for the right to run its request.
     Claiming {
         /// When the client stops waiting for the claim to be granted.
-        give_up_us: u64,
+        give_up_at: Instant,
         /// The request to send upstream once the claim is granted.
         request: Request,
     },
     /// The request is a duplicate, and waits for the outcome of another execution of its key.
     Waiting {
         /// When the duplicate's client stops waiting for the outcome.
-        until_us: u64,
+        until: Instant,
         /// The request to send upstream if this duplicate gets the claim.
         request: Request,
         /// Whether this execution is the leader, which polls the server for all waiters in its
@@ -169,7 +172,7 @@ pub(super) enum Stage {
         /// The response, until the client gets it.
         response: Option<FreshResponse>,
         /// When the client stops waiting for the server, or [`NO_DEADLINE`].
-        answer_by_us: u64,
+        answer_by: Instant,
     },
     /// The execution has reported its timeout, and only waits for a late response from the
     /// upstream.
@@ -209,7 +212,7 @@ pub(super) enum Report {
     /// The upstream gave a final response to a session's request, and its body cannot be stored.
     Unstored { status: u16 },
     /// There is no final response. `kind` says whether the request may have had an effect.
-    Fail { kind: FailKind, status: Option<u16>, retry_after_us: u64, has_timed_out: bool },
+    Fail { kind: FailKind, status: Option<u16>, retry_after: Duration, has_timed_out: bool },
 }
 
 /// The response for the client that caused the execution.
@@ -235,12 +238,12 @@ pub(super) enum OperationState {
     /// The execution is queued for the next call to the server. Its operation is chosen when the
     /// batch is sent.
     Queued,
-    /// The operation was sent to the server at `at_us`, and has no reply yet.
-    Sent { need: Need, at_us: u64 },
-    /// Backoff until `until_us`. The operation got no reply, or it is the claim of a waiting
+    /// The operation was sent to the server at `at`, and has no reply yet.
+    Sent { need: Need, at: Instant },
+    /// Backoff until `until`. The operation got no reply, or it is the claim of a waiting
     /// duplicate. If its batch has failed and was split for the retry, `group` is the id of its
     /// part.
-    Paused { until_us: u64, group: Option<u64> },
+    Paused { until: Instant, group: Option<u64> },
 }
 
 /// The operation that an execution has to send to the server next.
@@ -264,12 +267,12 @@ pub(super) enum Listening {
     No,
     /// The rule's timeout has not passed yet. The upstream call may last `listen_ms` longer, for a
     /// late response.
-    BeforeTimeout { timeout_at_us: u64, until_us: u64 },
+    BeforeTimeout { timeout_at: Instant, until: Instant },
     /// The rule's timeout has passed, and the call to the upstream stays open for a late response.
-    AfterTimeout { until_us: u64 },
+    AfterTimeout { until: Instant },
     /// The upstream has responded after the timeout. That response is reported once the server has
     /// acknowledged the timeout.
-    Answered { report: Box<Report>, until_us: u64 },
+    Answered { report: Box<Report>, until: Instant },
     /// The execution is reporting a response that came after the timeout.
     ReportingLate,
 }
@@ -281,8 +284,8 @@ impl InternalRedirect {
         self != Self::No
     }
 
-    pub(super) const fn is_overdue(self, now_us: u64) -> bool {
-        matches!(self, Self::AwaitsStream { deadline_us } if now_us >= deadline_us)
+    pub(super) fn is_overdue(self, now: Instant) -> bool {
+        matches!(self, Self::AwaitsStream { deadline } if now >= deadline)
     }
 
     pub(super) fn stop_waiting(&mut self) {
@@ -322,8 +325,8 @@ impl Execution {
         guarded: Guarded,
         bytes: u64,
         cluster: String,
-        arrived_us: u64,
-        give_up_us: u64,
+        arrived_at: Instant,
+        give_up_at: Instant,
     ) -> Self {
         let Guarded {
             rule,
@@ -358,7 +361,7 @@ impl Execution {
             stream: Some(stream),
             rule,
             identity,
-            stage: Stage::Claiming { give_up_us, request },
+            stage: Stage::Claiming { give_up_at, request },
             operation: OperationState::Queued,
             tries: 0,
             claim_may_have_landed: false,
@@ -378,13 +381,13 @@ impl Execution {
             key_standing: None,
             key_echo: None,
             claim,
-            arrived_us,
-            called_us: 0,
-            lost_before_us: 0,
+            arrived_at,
+            called_at: Instant::START,
+            lost_before: Duration::ZERO,
             first_client: None,
             ticket: None,
             lease: Lease::NONE,
-            void_us: 0,
+            void_at: Instant::START,
             needs_retry_token: false,
             failures: Failures::default(),
             listening: Listening::No,
@@ -442,16 +445,16 @@ impl Execution {
     }
 
     /// Whether nothing has gone to the server yet, and the request may wait for that.
-    pub(super) const fn waits_for_first_call(&self) -> bool {
-        let has_sent_nothing = self.void_us == 0;
+    pub(super) fn waits_for_first_call(&self) -> bool {
+        let has_sent_nothing = self.void_at == Instant::START;
         has_sent_nothing && self.policy().may_queue
     }
 
     /// Whether a call with the claim has failed or has outlasted its timeout, or a grant has come
     /// too late to be used.
-    pub(super) const fn has_missed_reply(&self, now_us: u64) -> bool {
+    pub(super) fn has_missed_reply(&self, now: Instant) -> bool {
         let is_sent = matches!(self.operation, OperationState::Sent { .. });
-        self.tries > 0 || self.claim_may_have_landed || (is_sent && now_us >= self.void_us)
+        self.tries > 0 || self.claim_may_have_landed || (is_sent && now >= self.void_at)
     }
 
     /// Whether the execution is retrying a failed call to the server, and no client waits for the
@@ -460,10 +463,10 @@ impl Execution {
         self.stream.is_none() && self.tries > 0
     }
 
-    /// The server granted the claim that went out at `sent_us`.
-    pub(super) fn accept_grant(&mut self, claimed: Claimed, sent_us: u64) {
+    /// The server granted the claim that went out at `sent_at`.
+    pub(super) fn accept_grant(&mut self, claimed: Claimed, sent_at: Instant) {
         self.claim_may_have_landed = true;
-        self.lease = Lease::new(claimed.lease_left_us, claimed.terms.lease_us, sent_us);
+        self.lease = Lease::new(claimed.lease_left, claimed.terms.lease, sent_at);
         self.earlier_attempts = EarlierAttempts {
             may_have_acted: claimed.earlier_may_have_acted,
             may_have_succeeded: claimed.earlier_may_have_succeeded,
@@ -482,8 +485,8 @@ impl Execution {
     /// Whether the claim's lease is still valid, so that the request may go upstream. If not, drops
     /// the ticket, so that the execution claims again instead of renewing: a renewal could restore
     /// a deleted record with an outdated fencing token.
-    pub(super) fn check_lease_or_drop_ticket(&mut self, now_us: u64) -> bool {
-        let has_claim = self.lease.is_valid(now_us);
+    pub(super) fn check_lease_or_drop_ticket(&mut self, now: Instant) -> bool {
+        let has_claim = self.lease.is_valid(now);
         if !has_claim {
             self.ticket = None;
         }

@@ -6,6 +6,8 @@
 //! call, and tries again only once that has been answered. So an outage of the server counts as one
 //! failure, however long it lasts.
 
+use std::time::Duration;
+
 use latchkey_core::network::LARGE_BYTES;
 use latchkey_core::record::Outcome;
 
@@ -13,18 +15,19 @@ use super::client::Stored;
 use super::execution::{Execution, Failures, OperationState, Report, Stage};
 use super::{Command, Engine};
 use crate::responses;
+use crate::time::Instant;
 
-/// The backoff before each retry of sending a large outcome, in µs. The first retry is immediate,
+/// The backoff before each retry of sending a large outcome. The first retry is immediate,
 /// because the client may still be waiting. The other delays outlast the time that Envoy needs to
 /// stop using a dead server.
-const PAUSES_US: [u64; 3] = [0, 2_000_000, 4_000_000];
+const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(4)];
 
-/// How long large responses are sent to the server one at a time after one has failed, in µs.
-const SERIAL_US: u64 = 10_000_000;
+/// How long large responses are sent to the server one at a time after one has failed.
+const SERIAL: Duration = Duration::from_secs(10);
 
 impl Failures {
     pub(super) const fn are_too_many(&self) -> bool {
-        self.count > PAUSES_US.len()
+        self.count > PAUSES.len()
     }
 }
 
@@ -37,15 +40,15 @@ impl Execution {
 
     /// Records that a large outcome has failed to reach the server: the execution backs off and
     /// renews its lease. Returns the time until which large outcomes are sent one at a time.
-    pub(super) fn note_large_failure(&mut self, now_us: u64) -> u64 {
-        let Failures { count, pause_until_us } = &mut self.failures;
+    pub(super) fn note_large_failure(&mut self, now: Instant) -> Instant {
+        let Failures { count, pause_until } = &mut self.failures;
         // After the last pause there is no backoff, because the body is about to be dropped.
-        let pause_us = PAUSES_US.get(*count).copied().unwrap_or(0);
-        *pause_until_us = now_us.saturating_add(pause_us);
+        let pause = PAUSES.get(*count).copied().unwrap_or_default();
+        *pause_until = now.plus(pause);
         *count = count.saturating_add(1);
 
-        self.lease.make_renewal_due(now_us);
-        now_us.saturating_add(SERIAL_US)
+        self.lease.make_renewal_due(now);
+        now.plus(SERIAL)
     }
 }
 

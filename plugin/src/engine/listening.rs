@@ -32,6 +32,7 @@ use super::report::timeout_may_invite_retry;
 use super::{CallResult, Command, Engine, WHOLE_BODY};
 use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
+use crate::time::{Instant, millis};
 
 /// Counts the upstream calls that may stay open for a late response, which `limits.listening_max`
 /// limits.
@@ -51,7 +52,13 @@ pub(super) struct Allowance {
 impl Allowance {
     /// Lets the call of execution `id` outlast the rule's timeout, if the rule has `listen_ms` and
     /// fewer than `max` calls do so already. Returns the call's deadlines, or else `Listening::No`.
-    pub(super) fn admit(&mut self, id: u64, execute: &Execute, max: u32, now_us: u64) -> Listening {
+    pub(super) fn admit(
+        &mut self,
+        id: u64,
+        execute: &Execute,
+        max: u32,
+        now: Instant,
+    ) -> Listening {
         let Execute::Detached { timeout_ms, listen_ms: listen_ms @ 1.., .. } = *execute else {
             return Listening::No;
         };
@@ -60,22 +67,20 @@ impl Allowance {
         }
 
         self.long_calls.insert(id);
-        let timeout_at_us = now_us.saturating_add(u64::from(timeout_ms).saturating_mul(1_000));
-        let until_us = timeout_at_us.saturating_add(u64::from(listen_ms).saturating_mul(1_000));
-        Listening::BeforeTimeout { timeout_at_us, until_us }
+        let timeout_at = now.plus(millis(timeout_ms));
+        let until = timeout_at.plus(millis(listen_ms));
+        Listening::BeforeTimeout { timeout_at, until }
     }
 }
 
 impl Listening {
-    /// What a failure that is reported at `now_us` tells the server about the call: it is still
+    /// What a failure that is reported at `now` tells the server about the call: it is still
     /// open after its timeout (`TimedOut`), this is its late answer (`Late`), or no late answer
     /// will follow (`InTime`).
-    pub(super) const fn timing(&self, now_us: u64) -> Timing {
+    pub(super) fn timing(&self, now: Instant) -> Timing {
         match self {
-            Self::AfterTimeout { until_us } | Self::Answered { until_us, .. }
-                if *until_us > now_us =>
-            {
-                Timing::TimedOut { listens_us: until_us.saturating_sub(now_us) }
+            Self::AfterTimeout { until } | Self::Answered { until, .. } if *until > now => {
+                Timing::TimedOut { listens: until.since(now) }
             }
             Self::ReportingLate => Timing::Late,
             Self::No
@@ -87,11 +92,11 @@ impl Listening {
 
     /// Moves on to `AfterTimeout` if the rule's timeout has passed. Returns true only when it does
     /// so.
-    pub(super) fn times_out(&mut self, now_us: u64) -> bool {
-        let Self::BeforeTimeout { timeout_at_us, until_us } = *self else { return false };
-        let is_due = now_us >= timeout_at_us;
+    pub(super) fn times_out(&mut self, now: Instant) -> bool {
+        let Self::BeforeTimeout { timeout_at, until } = *self else { return false };
+        let is_due = now >= timeout_at;
         if is_due {
-            *self = Self::AfterTimeout { until_us };
+            *self = Self::AfterTimeout { until };
         }
         is_due
     }
@@ -117,10 +122,10 @@ impl Engine {
     }
 
     /// The rule's timeout has passed. The outcome is unknown, as if Envoy had timed out the call.
-    pub(super) fn time_out(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn time_out(&mut self, id: u64, now: Instant, out: &mut Vec<Command>) {
         let timeout =
             CallResult::Ended { status: Some(504), headers: Vec::new(), body: Vec::new() };
-        self.on_upstream_response(id, timeout, WHOLE_BODY, now_us, out);
+        self.on_upstream_response(id, timeout, WHOLE_BODY, now, out);
     }
 
     /// The gateway's own call to the upstream has ended, before or after the rule's timeout.
@@ -128,7 +133,7 @@ impl Engine {
         &mut self,
         id: u64,
         result: CallResult,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         self.allowance.long_calls.remove(&id);
@@ -137,9 +142,9 @@ impl Engine {
         match execution.listening {
             Listening::No | Listening::BeforeTimeout { .. } => {
                 execution.listening = Listening::No;
-                self.on_upstream_response(id, result, WHOLE_BODY, now_us, out);
+                self.on_upstream_response(id, result, WHOLE_BODY, now, out);
             }
-            Listening::AfterTimeout { .. } => self.on_late_response(id, result, now_us, out),
+            Listening::AfterTimeout { .. } => self.on_late_response(id, result, now, out),
             Listening::Answered { .. } | Listening::ReportingLate => {}
         }
     }
@@ -148,10 +153,10 @@ impl Engine {
         &mut self,
         id: u64,
         result: CallResult,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
-        let Some(arrival) = self.arrival(id, &result, WHOLE_BODY, now_us) else { return };
+        let Some(arrival) = self.arrival(id, &result, WHOLE_BODY, now) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
@@ -162,12 +167,12 @@ impl Engine {
             out.push(Command::Count(Metric::LateAnswers));
         }
 
-        self.report_late_response(id, report, now_us);
+        self.report_late_response(id, report, now);
     }
 
     /// Reports the upstream's late response, as soon as the server has acknowledged the report of
     /// the timeout.
-    fn report_late_response(&mut self, id: u64, report: Report, now_us: u64) {
+    fn report_late_response(&mut self, id: u64, report: Report, now: Instant) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         // An execution sends one report at a time. If that of the timeout is still under way, keep
         // this one until `keep_for_late_response` takes it.
@@ -177,9 +182,9 @@ impl Engine {
             self.memory.add_unchecked(execution.client(), 0);
             execution.report_late(report);
             execution.recount(&mut self.memory);
-            self.enqueue(id, None, now_us);
-        } else if let Listening::AfterTimeout { until_us } = execution.listening {
-            execution.listening = Listening::Answered { report: Box::new(report), until_us };
+            self.enqueue(id, None, now);
+        } else if let Listening::AfterTimeout { until } = execution.listening {
+            execution.listening = Listening::Answered { report: Box::new(report), until };
             execution.recount(&mut self.memory);
         }
     }
@@ -239,7 +244,7 @@ impl Execution {
 
     fn report_late(&mut self, report: Report) {
         self.listening = Listening::ReportingLate;
-        self.stage = Stage::Reporting { report, response: None, answer_by_us: NO_DEADLINE };
+        self.stage = Stage::Reporting { report, response: None, answer_by: NO_DEADLINE };
         self.operation = OperationState::Idle;
         self.tries = 0;
         // The execution gave up its lease when it reported the upstream's timeout to the server.

@@ -3,13 +3,16 @@
 //! Claims and replies contain keys, clients and responses, so a line has only single, named fields.
 
 use std::fmt::Arguments;
+use std::time::Duration;
 
 use latchkey_core::operation::{Claim, Reply};
+use latchkey_core::time::micros;
 use latchkey_core::wire::OperationResult;
 
 use super::admission::queue::NewRequest;
 use super::execution::{Need, OperationState};
 use super::{CallResult, Command, Engine};
+use crate::time::Instant;
 
 impl Engine {
     /// Sets whether Envoy's log level includes debug messages.
@@ -18,17 +21,17 @@ impl Engine {
     }
 
     /// `request` leaves the queue.
-    pub(super) fn log_queued(&self, request: &NewRequest, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn log_queued(&self, request: &NewRequest, now: Instant, out: &mut Vec<Command>) {
         if self.is_debugging {
-            let took_us = now_us.saturating_sub(request.arrived_us);
-            out.push(line("queued", &request.guarded.claim, format_args!(""), took_us));
+            let took = now.since(request.arrived_at);
+            out.push(line("queued", &request.guarded.claim, format_args!(""), took));
         }
     }
 
     /// The operation of execution `id` has got the `reply` with this name.
-    pub(super) fn log_operation(&self, id: u64, reply: &str, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn log_operation(&self, id: u64, reply: &str, now: Instant, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get(&id) else { return };
-        let OperationState::Sent { need, at_us } = execution.operation else { return };
+        let OperationState::Sent { need, at } = execution.operation else { return };
 
         let step = match need {
             Need::Claim => "claim",
@@ -37,8 +40,8 @@ impl Engine {
             Need::Abandon => "withdrawal",
             Need::Nothing => return,
         };
-        let took_us = now_us.saturating_sub(at_us);
-        out.push(line(step, &execution.claim, format_args!(" reply={reply}"), took_us));
+        let took = now.since(at);
+        out.push(line(step, &execution.claim, format_args!(" reply={reply}"), took));
     }
 
     /// A call of execution `id` to the upstream has ended.
@@ -46,7 +49,7 @@ impl Engine {
         &self,
         id: u64,
         result: &CallResult,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         if !self.is_debugging {
@@ -54,12 +57,12 @@ impl Engine {
         }
         let Some(execution) = self.executions.get(&id) else { return };
 
-        let took_us = now_us.saturating_sub(execution.called_us);
+        let took = now.since(execution.called_at);
         let claim = &execution.claim;
         out.push(if let CallResult::Ended { status: Some(status), .. } = result {
-            line("call", claim, format_args!(" status={status}"), took_us)
+            line("call", claim, format_args!(" status={status}"), took)
         } else {
-            line("call", claim, format_args!(" status=none"), took_us)
+            line("call", claim, format_args!(" status=none"), took)
         });
     }
 }
@@ -81,10 +84,11 @@ pub(super) const fn reply_name(result: &OperationResult) -> &'static str {
     }
 }
 
-fn line(step: &str, claim: &Claim, details: Arguments<'_>, took_us: u64) -> Command {
+fn line(step: &str, claim: &Claim, details: Arguments<'_>, took: Duration) -> Command {
     let request_id = claim.subject.request_id.as_bytes().escape_ascii();
     let rule = &claim.subject.rule;
     Command::Debug(format!(
-        "{step} request_id=\"{request_id}\" rule={rule:?}{details} took_us={took_us}"
+        "{step} request_id=\"{request_id}\" rule={rule:?}{details} took_us={}",
+        micros(took)
     ))
 }

@@ -66,6 +66,7 @@ mod tick;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use latchkey_core::config::Config;
 use latchkey_core::fingerprint::Secret;
@@ -79,6 +80,7 @@ pub use command::{Call, Command, Forward};
 pub use input::{CallResult, Input};
 pub use memory::{Ledger, Usage};
 
+use crate::time::{Instant, millis};
 use admission::Admission;
 use admission::delay::Delay;
 use admission::outage::Health;
@@ -96,13 +98,13 @@ pub const STATE_TRIES: u32 = 3;
 
 /// How long to wait for the new stream after an internal redirect. Envoy starts that stream at
 /// once, so if it is still missing after this time, an earlier filter has rejected the request.
-const ADOPTION_US: u64 = 1_000_000;
+const ADOPTION: Duration = Duration::from_secs(1);
 
 /// For the argument `is_whole` of `on_upstream_response`: no part of the body was left out.
 const WHOLE_BODY: bool = true;
 
 /// The shortest time between two warnings in the log.
-const WARNING_INTERVAL_US: u64 = 1_000_000;
+const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// All executions of one worker under one configuration.
 #[derive(Debug)]
@@ -136,14 +138,14 @@ pub struct Engine {
     /// The last chunks of streamed responses, paused until their outcomes are stored.
     paused_ends: Vec<streaming::PausedEnd>,
     next_id: u64,
-    last_call_us: Option<u64>,
-    last_empty_call_us: Option<u64>,
+    last_call_at: Option<Instant>,
+    last_empty_call_at: Option<Instant>,
     /// When a call to the server next has to include the list of this gateway's rules.
-    next_rule_list_us: u64,
+    next_rule_list_at: Instant,
     /// Whether the latest call got a server's reply. `None` if no call has ended since
     /// [`Self::take_server_reached`] last read it.
     server_reached: Option<bool>,
-    last_warning_us: Option<u64>,
+    last_warning_at: Option<Instant>,
     /// Counts of requests that had no key, or could not claim it, for the next call to the server.
     unreported: Unguarded,
     draining: bool,
@@ -182,11 +184,11 @@ impl Engine {
             kept_calls: send::KeptCalls::default(),
             paused_ends: Vec::new(),
             next_id: 0,
-            last_call_us: None,
-            last_empty_call_us: None,
-            next_rule_list_us: 0,
+            last_call_at: None,
+            last_empty_call_at: None,
+            next_rule_list_at: Instant::START,
             server_reached: None,
-            last_warning_us: None,
+            last_warning_at: None,
             unreported: Unguarded::default(),
             draining: false,
             gathering: Gathering::default(),
@@ -238,25 +240,25 @@ impl Engine {
         self.executions.is_empty() && self.queue.is_empty() && self.batches.is_empty()
     }
 
-    /// Whether an execution's claim surely holds at `now_us`, so that its request may be sent.
+    /// Whether an execution's claim surely holds at `now`, so that its request may be sent.
     #[must_use]
-    pub fn has_claim(&self, execution: u64, now_us: u64) -> bool {
-        self.executions.get(&execution).is_some_and(|execution| execution.lease.is_valid(now_us))
+    pub fn has_claim(&self, execution: u64, now: Instant) -> bool {
+        self.executions.get(&execution).is_some_and(|execution| execution.lease.is_valid(now))
     }
 
-    /// Handles an `input` that happened at `now_us` on a monotonic clock, and returns the commands
+    /// Handles an `input` that happened at `now` on a monotonic clock, and returns the commands
     /// to run.
-    pub fn handle(&mut self, input: Input, now_us: u64) -> Vec<Command> {
-        self.handle_all([input], now_us)
+    pub fn handle(&mut self, input: Input, now: Instant) -> Vec<Command> {
+        self.handle_all([input], now)
     }
 
     /// Handles all `inputs` before calling the server, so that their operations can share a batch.
     pub fn handle_all(
         &mut self,
         inputs: impl IntoIterator<Item = Input>,
-        now_us: u64,
+        now: Instant,
     ) -> Vec<Command> {
-        self.delay.update(now_us, self.timeout_us());
+        self.delay.update(now, self.timeout());
         self.rehashed_bytes = 0;
 
         let mut out = Vec::new();
@@ -270,74 +272,74 @@ impl Engine {
                         endpoint: Endpoint::of(request.rule, &request.claim),
                         guarded: request,
                         cluster,
-                        arrived_us: now_us,
-                        arrived_working_us: self.delay.working_us(now_us),
+                        arrived_at: now,
+                        arrived_working: self.delay.working(now),
                         was_server_awaited: false,
                     };
-                    self.submit(request, now_us, &mut out);
+                    self.submit(request, now, &mut out);
                 }
                 Input::StateAnswered { batch, answer } => {
-                    self.on_state_response(batch, answer, now_us, &mut out);
+                    self.on_state_response(batch, answer, now, &mut out);
                 }
                 Input::UpstreamAnswered { execution, answer } => {
-                    self.log_call(execution, &answer, now_us, &mut out);
-                    self.repeat_or_report(execution, answer, now_us, &mut out);
+                    self.log_call(execution, &answer, now, &mut out);
+                    self.repeat_or_report(execution, answer, now, &mut out);
                 }
                 Input::Responded { execution, answer, whole, is_paused } => {
-                    self.log_call(execution, &answer, now_us, &mut out);
+                    self.log_call(execution, &answer, now, &mut out);
                     if !is_paused {
                         self.forget_stream(execution);
                     }
-                    self.on_upstream_response(execution, answer, whole, now_us, &mut out);
+                    self.on_upstream_response(execution, answer, whole, now, &mut out);
                 }
                 Input::StreamingEnded { execution, stream, answer } => {
-                    self.log_call(execution, &answer, now_us, &mut out);
-                    self.on_streaming_ended(execution, stream, answer, now_us, &mut out);
+                    self.log_call(execution, &answer, now, &mut out);
+                    self.on_streaming_ended(execution, stream, answer, now, &mut out);
                 }
                 Input::NotForwarded { execution } => {
                     self.forget_stream(execution);
                     let result = CallResult::NotDispatched;
-                    self.on_upstream_response(execution, result, WHOLE_BODY, now_us, &mut out);
+                    self.on_upstream_response(execution, result, WHOLE_BODY, now, &mut out);
                 }
-                Input::Redirected { execution } => self.on_internal_redirect(execution, now_us),
+                Input::Redirected { execution } => self.on_internal_redirect(execution, now),
                 Input::Adopted { execution, stream } => self.on_adopted(execution, stream),
                 Input::Overloaded => out.push(Command::Count(Metric::Overloads)),
                 Input::StreamGone { stream } => {
                     self.queue.note_gone(stream);
                     gone_streams.insert(stream);
                 }
-                Input::Tick => self.tick(now_us, &mut out),
+                Input::Tick => self.tick(now, &mut out),
             }
         }
 
-        self.on_streams_gone(&gone_streams, now_us);
-        self.trim_kept_calls(now_us, &mut out);
+        self.on_streams_gone(&gone_streams, now);
+        self.trim_kept_calls(now, &mut out);
 
         // Queued requests fill up the next call. Once that has left, there is room for more.
-        self.admit_queued(now_us, &mut out);
-        self.flush(now_us, &mut out);
-        while self.admit_queued(now_us, &mut out) {
-            self.flush(now_us, &mut out);
+        self.admit_queued(now, &mut out);
+        self.flush(now, &mut out);
+        while self.admit_queued(now, &mut out) {
+            self.flush(now, &mut out);
         }
-        self.balance_queue(now_us, &mut out);
+        self.balance_queue(now, &mut out);
 
-        self.release_paused_ends(now_us, &mut out);
+        self.release_paused_ends(now, &mut out);
         out
     }
 
     /// How long a client waits for the server.
-    fn client_wait_max_us(&self) -> u64 {
-        self.timeout_us().saturating_mul(u64::from(STATE_TRIES))
+    fn client_wait_max(&self) -> Duration {
+        self.timeout().saturating_mul(STATE_TRIES)
     }
 
-    fn timeout_us(&self) -> u64 {
-        u64::from(self.config.state.timeout_ms).saturating_mul(1_000)
+    fn timeout(&self) -> Duration {
+        millis(self.config.state.timeout_ms)
     }
 
     /// Notes that the clients of the `gone` streams have hung up. A waiting duplicate then ends,
     /// and any other execution goes on. Takes one pass, because thousands of clients can hang up at
     /// once.
-    fn on_streams_gone(&mut self, gone: &BTreeSet<u32>, now_us: u64) {
+    fn on_streams_gone(&mut self, gone: &BTreeSet<u32>, now: Instant) {
         if gone.is_empty() {
             return;
         }
@@ -353,7 +355,7 @@ impl Engine {
         }
 
         for id in waiters {
-            self.end_waiter(id, now_us);
+            self.end_waiter(id, now);
         }
     }
 
@@ -366,11 +368,11 @@ impl Engine {
 
     /// Envoy has ended the stream of execution `id` to follow a redirect itself. The execution now
     /// waits for the new stream to *adopt* it.
-    fn on_internal_redirect(&mut self, id: u64, now_us: u64) {
+    fn on_internal_redirect(&mut self, id: u64, now: Instant) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.stream = None;
-            let deadline_us = now_us.saturating_add(ADOPTION_US);
-            execution.internal_redirect = InternalRedirect::AwaitsStream { deadline_us };
+            let deadline = now.plus(ADOPTION);
+            execution.internal_redirect = InternalRedirect::AwaitsStream { deadline };
         }
     }
 
@@ -403,12 +405,11 @@ impl Engine {
     }
 
     /// Logs at most one warning per second.
-    fn warn(&mut self, now_us: u64, message: &str, out: &mut Vec<Command>) {
-        let has_just_warned = self
-            .last_warning_us
-            .is_some_and(|last_us| now_us.saturating_sub(last_us) < WARNING_INTERVAL_US);
+    fn warn(&mut self, now: Instant, message: &str, out: &mut Vec<Command>) {
+        let has_just_warned =
+            self.last_warning_at.is_some_and(|last| now.since(last) < WARNING_INTERVAL);
         if !has_just_warned {
-            self.last_warning_us = Some(now_us);
+            self.last_warning_at = Some(now);
             out.push(Command::Warn(message.to_owned()));
         }
     }

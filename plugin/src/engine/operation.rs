@@ -5,6 +5,8 @@
 //! later messages are based, and the *lease* is how long that lasts without a renewal. A *session*
 //! is a customer's login under `one_at_a_time`, which takes the place of a key.
 
+use std::time::Duration;
+
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing, Unstored};
 use latchkey_core::record::{Outcome, Subject, SubjectKind};
@@ -12,6 +14,7 @@ use latchkey_core::seal::Lock;
 
 use super::STATE_TRIES;
 use super::execution::{Execution, Need, Report, Stage};
+use crate::time::Instant;
 
 /// Changes the encryption salt when only the status is stored, after a large response has failed to
 /// reach the server.
@@ -19,15 +22,15 @@ const DROPPED_BODY_SALT_MASK: u8 = 0xff;
 
 impl Execution {
     /// The operation that the execution has to send to the server now.
-    pub(super) fn needs(&self, now_us: u64) -> Need {
-        let is_renewal_due = self.lease.is_renewal_due(now_us);
+    pub(super) fn needs(&self, now: Instant) -> Need {
+        let is_renewal_due = self.lease.is_renewal_due(now);
         match &self.stage {
             // Of the duplicates that wait for one key, only the leader polls, by claiming again.
             Stage::Claiming { .. } | Stage::Waiting { leads: true, .. } => Need::Claim,
             Stage::Executing if is_renewal_due => Need::Renew,
             Stage::Reporting { .. } if is_renewal_due && self.is_report_slow() => Need::Renew,
             // The backoff after a failure to store a large response.
-            Stage::Reporting { .. } if now_us < self.failures.pause_until_us => Need::Nothing,
+            Stage::Reporting { .. } if now < self.failures.pause_until => Need::Nothing,
             Stage::Reporting { .. } => Need::Report,
             Stage::Abandoning => Need::Abandon,
             Stage::Waiting { leads: false, .. }
@@ -47,25 +50,32 @@ impl Execution {
     /// Builds the operation that `need` asks for: a claim, a lease renewal, an outcome, or the
     /// withdrawal of a claim. `None` if there is nothing to send, or the outcome cannot be
     /// encrypted.
-    pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
+    pub(super) fn event(
+        &self,
+        need: Need,
+        secrets: &[Secret],
+        now: Instant,
+    ) -> Option<FilterEvent> {
         match need {
-            Need::Claim => Some(FilterEvent::Claim(self.claim_at(secrets, now_us))),
+            Need::Claim => Some(FilterEvent::Claim(self.claim_at(secrets, now))),
             Need::Renew => self.ticket().cloned().map(FilterEvent::Renew),
-            Need::Report => self.report_event(secrets, now_us),
+            Need::Report => self.report_event(secrets, now),
             // To withdraw a claim, report that nothing was sent: no status, and no `Retry-After`.
-            Need::Abandon => Some(FilterEvent::Fail(self.fail(FailKind::NeverSent, None, 0))),
+            Need::Abandon => {
+                Some(FilterEvent::Fail(self.fail(FailKind::NeverSent, None, Duration::ZERO)))
+            }
             Need::Nothing => None,
         }
     }
 
-    fn claim_at(&self, secrets: &[Secret], now_us: u64) -> Claim {
+    fn claim_at(&self, secrets: &[Secret], now: Instant) -> Claim {
         let mut claim = self.claim.clone();
         if !self.policy().tracks_cookies {
             return claim;
         }
 
         // A response may have changed the request's cookies meanwhile, and the server checks that.
-        claim.age_us = now_us.saturating_sub(self.arrived_us);
+        claim.age = now.since(self.arrived_at);
         if claim.is_late()
             && let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } = &self.stage
         {
@@ -82,22 +92,22 @@ impl Execution {
         }
     }
 
-    fn report_event(&self, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
+    fn report_event(&self, secrets: &[Secret], now: Instant) -> Option<FilterEvent> {
         let Stage::Reporting { report, .. } = &self.stage else { return None };
         match report {
             Report::Complete(outcome) => self.complete_event(outcome, secrets),
             Report::Unstored { status } => self.unstored_event(*status),
-            Report::Fail { kind, status, retry_after_us, has_timed_out } => {
-                let timing = self.failure_timing(*has_timed_out, now_us);
-                let fail = self.fail(*kind, *status, *retry_after_us);
+            Report::Fail { kind, status, retry_after, has_timed_out } => {
+                let timing = self.failure_timing(*has_timed_out, now);
+                let fail = self.fail(*kind, *status, *retry_after);
                 Some(FilterEvent::Fail(Fail { timing, ..fail }))
             }
         }
     }
 
     /// Tells the server whether a late answer may follow a failure.
-    fn failure_timing(&self, has_timed_out: bool, now_us: u64) -> Timing {
-        let timing = self.listening.timing(now_us);
+    fn failure_timing(&self, has_timed_out: bool, now: Instant) -> Timing {
+        let timing = self.listening.timing(now);
         // `InTime` only says that the upstream call is no longer open. If it has ended by a
         // timeout, the gateway has hung up, and the service may still be working.
         if has_timed_out && timing == Timing::InTime { Timing::HungUp } else { timing }
@@ -144,12 +154,12 @@ impl Execution {
         self.claim.execution.0.map(|byte| byte ^ mask)
     }
 
-    fn fail(&self, kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Fail {
+    fn fail(&self, kind: FailKind, status: Option<u16>, retry_after: Duration) -> Fail {
         let ticket = self.ticket();
         // A failed webhook request may be forged, so do not store its response's `Retry-After`,
         // which would delay the real event. The sender of this request still gets the header.
-        let retry_after_us =
-            if self.claim.terms.allows_forged_events() { 0 } else { retry_after_us };
+        let retry_after =
+            if self.claim.terms.allows_forged_events() { Duration::ZERO } else { retry_after };
 
         Fail {
             execution: self.claim.execution,
@@ -157,7 +167,7 @@ impl Execution {
             fingerprint: ticket.map(|ticket| ticket.candidate.fingerprint.clone()),
             kind,
             status,
-            retry_after_us,
+            retry_after,
             subject: Subject { is_resent: self.response.is_resent, ..self.claim.subject.clone() },
             timing: Timing::InTime,
         }

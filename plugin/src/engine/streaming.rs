@@ -7,6 +7,7 @@
 //! outcome. A `stream` is the id of the client's HTTP request in Envoy.
 
 use super::{CallResult, Command, Engine, WHOLE_BODY};
+use crate::time::Instant;
 
 /// The last chunk of a streamed response, paused until the outcome is stored so that an immediate
 /// retry gets a replay.
@@ -16,7 +17,7 @@ pub(super) struct PausedEnd {
     stream: u32,
     /// When the response's last chunk is sent even if the outcome is not stored yet, on the
     /// gateway's clock.
-    release_by_us: u64,
+    release_by: Instant,
 }
 
 impl Engine {
@@ -26,22 +27,22 @@ impl Engine {
         id: u64,
         stream: u32,
         result: CallResult,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         // The client already has the response, so the execution must not answer it again.
         self.forget_stream(id);
-        self.on_upstream_response(id, result, WHOLE_BODY, now_us, out);
+        self.on_upstream_response(id, result, WHOLE_BODY, now, out);
 
-        let release_by_us = now_us.saturating_add(self.client_wait_max_us());
-        self.paused_ends.push(PausedEnd { execution: id, stream, release_by_us });
+        let release_by = now.plus(self.client_wait_max());
+        self.paused_ends.push(PausedEnd { execution: id, stream, release_by });
     }
 
     /// Releases the last chunk of each streamed response whose execution has finished, or whose
     /// deadline has passed.
-    pub(super) fn release_paused_ends(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        self.paused_ends.retain(|&PausedEnd { execution, stream, release_by_us }| {
-            let stays_paused = self.executions.contains_key(&execution) && now_us < release_by_us;
+    pub(super) fn release_paused_ends(&mut self, now: Instant, out: &mut Vec<Command>) {
+        self.paused_ends.retain(|&PausedEnd { execution, stream, release_by }| {
+            let stays_paused = self.executions.contains_key(&execution) && now < release_by;
             if !stays_paused {
                 // The response's headers have left, so none can be added.
                 out.push(Command::Release { stream, unstored: false, expose: false, hint: None });

@@ -9,19 +9,21 @@
 //! another stream says so, and its caller must switch back.
 
 use std::cell::{Cell, RefCell};
+use std::time::Duration;
 
 use super::host::{Host, integer_property};
+use crate::time::Instant;
 
 /// The most requests that are watched at once for a body that Envoy withholds from the filter.
 const WATCHED_MAX: usize = 1024;
 
 /// How long to wait for body bytes that Envoy has received, before they count as withheld from the
 /// filter. Earlier filters may hold a body while it arrives.
-const WITHHELD_AFTER_US: u64 = 2_000_000;
+const WITHHELD_AFTER: Duration = Duration::from_secs(2);
 
 /// How long requests are rejected immediately after Envoy has withheld a body from the filter. Then
 /// one request is admitted as a probe.
-const REJECT_FOR_US: u64 = 10_000_000;
+const REJECT_FOR: Duration = Duration::from_secs(10);
 
 /// Tracks whether Envoy hands request bodies to the filter.
 #[derive(Default)]
@@ -30,7 +32,7 @@ pub(super) struct BodyWatchdog {
     has_seen_body: Cell<bool>,
     watched: RefCell<Vec<Watched>>,
     /// Until when requests are rejected after a withheld body. `None` if none was ever withheld.
-    rejected_until_us: Cell<Option<u64>>,
+    rejected_until: Cell<Option<Instant>>,
 }
 
 /// A request that is watched to detect whether Envoy withholds its body from the filter.
@@ -40,7 +42,7 @@ struct Watched {
     /// The bytes of the request that Envoy had received at the last check.
     bytes: u64,
     /// When a check last found that Envoy had received more bytes of the request.
-    last_growth_us: Option<u64>,
+    last_growth_at: Option<Instant>,
 }
 
 /// A request whose body Envoy withholds from the filter.
@@ -71,14 +73,14 @@ impl BodyWatchdog {
 
         // After a withheld body, reject all requests for a while, and then all but one probe.
         let has_probe = !watched.is_empty();
-        if let Some(until_us) = self.rejected_until_us.get()
-            && (has_probe || host.now_us() < until_us)
+        if let Some(until) = self.rejected_until.get()
+            && (has_probe || host.now() < until)
         {
             return Err(BodiesUnavailable);
         }
 
         if watched.len() < WATCHED_MAX {
-            watched.push(Watched { stream, rule, bytes: received(host), last_growth_us: None });
+            watched.push(Watched { stream, rule, bytes: received(host), last_growth_at: None });
         }
         Ok(())
     }
@@ -97,15 +99,15 @@ impl BodyWatchdog {
             return Vec::new();
         }
 
-        let now_us = host.now_us();
-        watched.retain_mut(|request| request.refresh(host, now_us));
+        let now = host.now();
+        watched.retain_mut(|request| request.refresh(host, now));
 
         let withheld: Vec<_> = watched
-            .extract_if(.., |request| request.is_withheld(now_us))
+            .extract_if(.., |request| request.is_withheld(now))
             .map(|Watched { stream, rule, .. }| WithheldBody { stream, rule })
             .collect();
         if !withheld.is_empty() {
-            self.rejected_until_us.set(Some(now_us.saturating_add(REJECT_FOR_US)));
+            self.rejected_until.set(Some(now.plus(REJECT_FOR)));
         }
         withheld
     }
@@ -116,7 +118,7 @@ impl BodyWatchdog {
 impl Watched {
     /// Checks whether Envoy has received more of the request. Returns false if its stream is gone.
     /// Changes the active context.
-    fn refresh(&mut self, host: &dyn Host, now_us: u64) -> bool {
+    fn refresh(&mut self, host: &dyn Host, now: Instant) -> bool {
         if !host.set_effective_context(self.stream) {
             return false;
         }
@@ -124,16 +126,15 @@ impl Watched {
         let bytes = received(host);
         if bytes > self.bytes {
             self.bytes = bytes;
-            self.last_growth_us = Some(now_us);
+            self.last_growth_at = Some(now);
         }
         true
     }
 
     /// Whether Envoy has received body bytes, and has since neither received more nor handed them
-    /// over for [`WITHHELD_AFTER_US`]. A client that has sent no body bytes proves nothing.
-    fn is_withheld(&self, now_us: u64) -> bool {
-        self.last_growth_us
-            .is_some_and(|since_us| now_us.saturating_sub(since_us) > WITHHELD_AFTER_US)
+    /// over for [`WITHHELD_AFTER`]. A client that has sent no body bytes proves nothing.
+    fn is_withheld(&self, now: Instant) -> bool {
+        self.last_growth_at.is_some_and(|since| now.since(since) > WITHHELD_AFTER)
     }
 }
 

@@ -11,8 +11,10 @@
 //! named values that Envoy keeps for a request, and that access logs can show.
 
 use latchkey_core::request::misses::Reason;
+use latchkey_core::time::StoreTime;
 
 use crate::responses::HttpResponse;
+use crate::time::Instant;
 
 /// A map by the id of a stream or a call. Envoy chooses these ids, so no client can provoke
 /// collisions. A `BTreeMap` has several times as much code for each type, which Envoy compiles at
@@ -196,14 +198,13 @@ pub trait Host {
     fn set_gauge(&self, metric: u32, value: u64);
     /// Fills `bytes` with random values. Returns false if that fails.
     fn random(&self, bytes: &mut [u8]) -> bool;
-    /// A monotonic clock, in µs.
-    fn now_us(&self) -> u64;
-    /// The time of day, in µs since the Unix epoch. Unlike [`Self::now_us`], it is the same in all
-    /// VMs.
-    fn unix_us(&self) -> u64;
+    /// A monotonic clock.
+    fn now(&self) -> Instant;
+    /// The time of day. Unlike [`Self::now`], it is the same in all VMs, and close to the store's.
+    fn time_of_day(&self) -> StoreTime;
     /// The time of day, in seconds since the Unix epoch.
     fn unix_s(&self) -> u64 {
-        self.unix_us() / 1_000_000
+        self.time_of_day().0 / 1_000_000
     }
     /// A value that all VMs with this `vm_id` share, and its version. A missing value is empty.
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32);

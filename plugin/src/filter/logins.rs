@@ -7,17 +7,18 @@
 use std::cell::{OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::time::Duration;
 
 use latchkey_core::config::Login;
 use latchkey_core::request::login::{LoginCall, NoName, read_name};
-use latchkey_core::time::MINUTE_US;
 use rustc_hash::FxHashMap;
 
 use super::host::IdMap;
 use super::stream::{EndedObservation, Stream};
+use crate::time::Instant;
 
 /// A revoked credential still gets replays for this long.
-const REMEMBERED_US: u64 = MINUTE_US;
+const REMEMBERED: Duration = Duration::from_mins(1);
 
 /// The most names that a worker remembers. Each takes at most 700 bytes.
 const NAMES_MAX: usize = 16_384;
@@ -69,7 +70,7 @@ pub(super) struct Logins(RefCell<State>);
 struct State {
     names: FxHashMap<CallId, Rc<OnceCell<Answer>>>,
     /// When each name expires, the earliest first.
-    expiries: VecDeque<(u64, CallId)>,
+    expiries: VecDeque<(Instant, CallId)>,
     running: FxHashMap<CallId, RunningCall>,
     unsent: VecDeque<UnsentCall>,
     ready: VecDeque<Waiter>,
@@ -107,11 +108,11 @@ impl Logins {
         login: &Login,
         call: &LoginCall<'_>,
         id: CallId,
-        now_us: u64,
+        now: Instant,
     ) -> Question {
         let overloaded = || Question::refused(version, NoName::Failed(None));
         let Ok(mut state) = self.0.try_borrow_mut() else { return overloaded() };
-        state.forget_names(now_us);
+        state.forget_names(now);
 
         let running = state.running.get(&id).map(|running| &running.answer);
         if let Some(answer) = state.names.get(&id).or(running) {
@@ -148,7 +149,7 @@ impl Logins {
     }
 
     /// The call `id` has ended. Only a name is remembered, and no failure.
-    pub(super) fn end_call(&self, id: CallId, status: Option<u16>, body: &[u8], now_us: u64) {
+    pub(super) fn end_call(&self, id: CallId, status: Option<u16>, body: &[u8], now: Instant) {
         let Ok(mut state) = self.0.try_borrow_mut() else { return };
         let Some(RunningCall { field, answer, waiters }) = state.running.remove(&id) else {
             return;
@@ -157,8 +158,8 @@ impl Logins {
         let name = answer.get_or_init(|| read_name(&field, status, body));
         if name.as_ref().is_ok_and(|name| name.len() <= NAME_BYTES_MAX) {
             state.names.insert(id, Rc::clone(&answer));
-            state.expiries.push_back((now_us.saturating_add(REMEMBERED_US), id));
-            state.forget_names(now_us);
+            state.expiries.push_back((now.plus(REMEMBERED), id));
+            state.forget_names(now);
         }
         state.ready.extend(waiters);
     }
@@ -198,9 +199,9 @@ impl Logins {
 
 impl State {
     /// Drops the names that have expired, and the oldest ones above the limit.
-    fn forget_names(&mut self, now_us: u64) {
-        while let Some(&(expires_us, id)) = self.expiries.front()
-            && (expires_us <= now_us || self.expiries.len() > NAMES_MAX)
+    fn forget_names(&mut self, now: Instant) {
+        while let Some(&(expires_at, id)) = self.expiries.front()
+            && (expires_at <= now || self.expiries.len() > NAMES_MAX)
         {
             self.expiries.pop_front();
             self.names.remove(&id);

@@ -11,11 +11,13 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use latchkey_core::time::micros;
 use latchkey_core::wire::Message as _;
 use latchkey_core::wire::state_v1::{self as wire, Observation, Waited};
 
 use super::metrics::Metrics;
 use crate::metric::Metric;
+use crate::time::Instant;
 
 /// The capacity of each queue of unsent reports for the server, such as those about requests in
 /// observe mode.
@@ -53,7 +55,7 @@ pub(super) struct Observations {
 
 /// A report, and when its request ended on this worker's clock.
 struct Queued {
-    at_us: u64,
+    at: Instant,
     report: Observation,
 }
 
@@ -69,12 +71,10 @@ pub(super) struct BodyCopy {
 
 impl Observations {
     /// Queues the report about a request in observe mode.
-    pub(super) fn push_observed(&self, metrics: &Metrics, at_us: u64, report: Observation) {
+    pub(super) fn push_observed(&self, metrics: &Metrics, at: Instant, report: Observation) {
         metrics.count(Metric::Observed);
         match self.observed.try_borrow_mut() {
-            Ok(mut observed) if observed.len() < QUEUED_MAX => {
-                observed.push(Queued { at_us, report })
-            }
+            Ok(mut observed) if observed.len() < QUEUED_MAX => observed.push(Queued { at, report }),
             Ok(_) | Err(_) => self.count_lost(metrics, &report.rule),
         }
     }
@@ -93,13 +93,13 @@ impl Observations {
     }
 
     /// Reports a webhook event that the gateway has rejected permanently.
-    pub(super) fn push_refused_event(&self, metrics: &Metrics, at_us: u64, event: Observation) {
-        push(&self.refused_events, metrics, Queued { at_us, report: event });
+    pub(super) fn push_refused_event(&self, metrics: &Metrics, at: Instant, event: Observation) {
+        push(&self.refused_events, metrics, Queued { at, report: event });
     }
 
     /// Reports a webhook event that got the replay of an earlier delivery with a different body.
-    pub(super) fn push_differing_event(&self, metrics: &Metrics, at_us: u64, event: Observation) {
-        push(&self.differing_events, metrics, Queued { at_us, report: event });
+    pub(super) fn push_differing_event(&self, metrics: &Metrics, at: Instant, event: Observation) {
+        push(&self.differing_events, metrics, Queued { at, report: event });
     }
 
     pub(super) fn push_waited(&self, metrics: &Metrics, waited: Waited) {
@@ -119,14 +119,14 @@ impl Observations {
     }
 
     /// Takes the oldest reports of each kind, as many as fit in one call.
-    pub(super) fn take(&self, now_us: u64) -> wire::Observations {
+    pub(super) fn take(&self, now: Instant) -> wire::Observations {
         // Take at least one report, so that an oversized one cannot block the queue.
         let observed_max = self.count_fitting_observed().max(1);
         wire::Observations {
-            observations: take_with_ages(&self.observed, observed_max, now_us),
-            refusals: take_with_ages(&self.refused_events, CALL_MAX, now_us),
+            observations: take_with_ages(&self.observed, observed_max, now),
+            refusals: take_with_ages(&self.refused_events, CALL_MAX, now),
             waited: take_oldest(&self.waited, WAITED_CALL_MAX),
-            differing_events: take_with_ages(&self.differing_events, CALL_MAX, now_us),
+            differing_events: take_with_ages(&self.differing_events, CALL_MAX, now),
             lost: self.lost.take(),
             ..wire::Observations::default()
         }
@@ -187,14 +187,11 @@ fn take_oldest<T>(reports: &RefCell<Vec<T>>, max: usize) -> Vec<T> {
     reports.drain(..count).collect()
 }
 
-/// Takes the `max` oldest reports, and sets the age that each has at `now_us`.
-fn take_with_ages(reports: &RefCell<Vec<Queued>>, max: usize, now_us: u64) -> Vec<Observation> {
+/// Takes the `max` oldest reports, and sets the age that each has at `now`.
+fn take_with_ages(reports: &RefCell<Vec<Queued>>, max: usize, now: Instant) -> Vec<Observation> {
     take_oldest(reports, max)
         .into_iter()
-        .map(|Queued { at_us, report }| Observation {
-            ago_us: now_us.saturating_sub(at_us),
-            ..report
-        })
+        .map(|Queued { at, report }| Observation { ago_us: micros(now.since(at)), ..report })
         .collect()
 }
 

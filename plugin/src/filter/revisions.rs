@@ -7,16 +7,17 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use latchkey_core::config::{Config, REVISION_SIGN, RuleMode};
-use latchkey_core::time::SECOND_US;
+use latchkey_core::time::StoreTime;
 
 use super::host::{Host, integer_property};
 use super::metrics::Gauge;
 use crate::metric::WORKERS_FINISHING;
 
 /// Envoy gives new requests to the old revision for a moment after the new one has started.
-const HANDOVER_US: u64 = 5 * SECOND_US;
+const HANDOVER: Duration = Duration::from_secs(5);
 
 thread_local! {
     static FILES: RefCell<Vec<Rc<RulesFile>>> = const { RefCell::new(Vec::new()) };
@@ -30,7 +31,7 @@ struct RulesFile {
     /// The generation of the revision that gets new requests.
     newest: Cell<u32>,
     /// The time of day since which it does.
-    newest_since_us: Cell<u64>,
+    newest_since: Cell<StoreTime>,
     /// Whether Envoy has ended that revision, and so must have gone back to an earlier one.
     has_newest_ended: Cell<bool>,
     /// The latest generation that has paused a rule, to begin enforcing.
@@ -82,7 +83,7 @@ impl RulesFile {
                 name: name.to_owned(),
                 worker,
                 newest: Cell::new(0),
-                newest_since_us: Cell::new(0),
+                newest_since: Cell::default(),
                 has_newest_ended: Cell::new(false),
                 last_switch: Cell::new(0),
                 revisions: RefCell::default(),
@@ -136,7 +137,7 @@ impl Revision {
         let generation = file.newest.get().saturating_add(1);
         self.generation.set(generation);
         file.newest.set(generation);
-        file.newest_since_us.set(host.unix_us());
+        file.newest_since.set(host.time_of_day());
         file.has_newest_ended.set(false);
         if self.begins_to_enforce {
             file.last_switch.set(generation);
@@ -176,7 +177,7 @@ impl Revision {
         }
 
         let began_us = integer_property(host, &["request", "time"]).unwrap_or_default() / 1_000;
-        if began_us > self.file.newest_since_us.get().saturating_add(HANDOVER_US) {
+        if StoreTime(began_us) > self.file.newest_since.get().plus(HANDOVER) {
             self.take_over(host);
         }
     }

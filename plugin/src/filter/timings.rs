@@ -3,7 +3,10 @@
 
 use std::cell::RefCell;
 
+use latchkey_core::time::micros;
+
 use super::host::{Host, IdMap};
+use crate::time::Instant;
 
 // The names in Envoy's filter state that hold the duration of each step of a request.
 const CLAIM: &str = "latchkey_claim_us";
@@ -12,9 +15,9 @@ const STORE: &str = "latchkey_store_us";
 
 /// When each of a request's steps began, in their order. `None` if a step has not begun.
 struct StepStarts {
-    claim_us: u64,
-    upstream_us: Option<u64>,
-    store_us: Option<u64>,
+    claim: Instant,
+    upstream: Option<Instant>,
+    store: Option<Instant>,
 }
 
 /// For each request in flight, when its steps began: the claim, the upstream's work, and storing
@@ -26,7 +29,7 @@ impl Timings {
     /// Starts timing a request's first step, the claim.
     pub(super) fn start_claim(&self, host: &dyn Host, stream: u32) {
         if let Ok(mut streams) = self.0.try_borrow_mut() {
-            let starts = StepStarts { claim_us: host.now_us(), upstream_us: None, store_us: None };
+            let starts = StepStarts { claim: host.now(), upstream: None, store: None };
             streams.insert(stream, starts);
         }
     }
@@ -37,8 +40,8 @@ impl Timings {
         if let Ok(mut streams) = self.0.try_borrow_mut()
             && let Some(starts) = streams.get_mut(&stream)
         {
-            starts.upstream_us.get_or_insert_with(|| host.now_us());
-            starts.store_us = None;
+            starts.upstream.get_or_insert_with(|| host.now());
+            starts.store = None;
         }
     }
 
@@ -47,28 +50,28 @@ impl Timings {
         if let Ok(mut streams) = self.0.try_borrow_mut()
             && let Some(starts) = streams.get_mut(&stream)
         {
-            if starts.upstream_us.is_none() {
-                starts.upstream_us = Some(host.now_us());
-            } else if starts.store_us.is_none() {
-                starts.store_us = Some(host.now_us());
+            if starts.upstream.is_none() {
+                starts.upstream = Some(host.now());
+            } else if starts.store.is_none() {
+                starts.store = Some(host.now());
             }
         }
     }
 
     /// Writes each step's duration to the filter state of `stream`, whose context must be active.
     pub(super) fn log(&self, host: &dyn Host, stream: u32) {
-        let Some(StepStarts { claim_us, upstream_us, store_us }) = self.take(stream) else {
+        let Some(StepStarts { claim, upstream, store }) = self.take(stream) else {
             return;
         };
-        let now_us = host.now_us();
+        let now = host.now();
 
         // A step ends when the next one begins, and the last one ends now.
-        log_step(host, CLAIM, claim_us, upstream_us.unwrap_or(now_us));
-        if let Some(upstream_us) = upstream_us {
-            log_step(host, UPSTREAM, upstream_us, store_us.unwrap_or(now_us));
+        log_step(host, CLAIM, claim, upstream.unwrap_or(now));
+        if let Some(upstream) = upstream {
+            log_step(host, UPSTREAM, upstream, store.unwrap_or(now));
         }
-        if let Some(store_us) = store_us {
-            log_step(host, STORE, store_us, now_us);
+        if let Some(store) = store {
+            log_step(host, STORE, store, now);
         }
     }
 
@@ -81,6 +84,6 @@ impl Timings {
     }
 }
 
-fn log_step(host: &dyn Host, name: &str, start_us: u64, end_us: u64) {
-    host.set_property(name, end_us.saturating_sub(start_us).to_string().as_bytes());
+fn log_step(host: &dyn Host, name: &str, start: Instant, end: Instant) {
+    host.set_property(name, micros(end.since(start)).to_string().as_bytes());
 }

@@ -11,14 +11,16 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::config::Limits;
 
 use crate::request::Headers;
+use crate::time::Instant;
 
 /// An upload is stalled after this time without a new piece, and slow after this time without a
 /// rule.
-const SLOW_AFTER_US: u64 = 5_000_000;
+const SLOW_AFTER: Duration = Duration::from_secs(5);
 
 /// The most uploads that one tick reads, resumes or rejects.
 const PER_TICK_MAX: usize = 4;
@@ -31,8 +33,8 @@ pub(super) struct Upload {
     pub(super) size: usize,
     /// The index of the first rule that may apply. Errors have that rule's format.
     pub(super) rule: usize,
-    pub(super) began_us: u64,
-    pub(super) last_piece_us: u64,
+    pub(super) began_at: Instant,
+    pub(super) last_piece_at: Instant,
     pub(super) headers: Headers,
     /// The request's `Content-Length`.
     pub(super) length: Option<u64>,
@@ -65,9 +67,9 @@ pub(super) enum UploadAction {
 /// What a tick finds of one upload.
 #[derive(Clone, Copy)]
 struct Situation {
-    /// Envoy holds the upload, and no piece has come for [`SLOW_AFTER_US`].
+    /// Envoy holds the upload, and no piece has come for [`SLOW_AFTER`].
     is_stalled: bool,
-    /// The upload has had no rule for [`SLOW_AFTER_US`].
+    /// The upload has had no rule for [`SLOW_AFTER`].
     is_slow: bool,
     /// The other uploads take over half of the room.
     is_crowded: bool,
@@ -112,7 +114,7 @@ impl Uploads {
     /// Nothing is resumed unless it `would_pass` unguarded with the fields that have arrived.
     pub(super) fn check_slow(
         &self,
-        now_us: u64,
+        now: Instant,
         limits: &Limits,
         would_pass: impl Fn(u32, &Upload) -> bool,
     ) -> Vec<(u32, UploadAction)> {
@@ -121,7 +123,7 @@ impl Uploads {
 
         let mut reads = 0_usize;
         for (&stream, upload) in waiting.iter_mut().filter(|(_, upload)| upload.size > 0) {
-            let situation = self.situation_of(upload, now_us, limits);
+            let situation = self.situation_of(upload, now, limits);
 
             // Searching a body is slow, so search only an upload that may be resumed below.
             let may_be_resumed =
@@ -142,12 +144,12 @@ impl Uploads {
         actions
     }
 
-    fn situation_of(&self, upload: &Upload, now_us: u64, limits: &Limits) -> Situation {
-        let quiet_us = now_us.saturating_sub(upload.last_piece_us);
+    fn situation_of(&self, upload: &Upload, now: Instant, limits: &Limits) -> Situation {
+        let quiet = now.since(upload.last_piece_at);
         let other_bytes = self.bytes.get().saturating_sub(upload.size);
         Situation {
-            is_stalled: upload.state == UploadState::Held && quiet_us >= SLOW_AFTER_US,
-            is_slow: now_us.saturating_sub(upload.began_us) >= SLOW_AFTER_US,
+            is_stalled: upload.state == UploadState::Held && quiet >= SLOW_AFTER,
+            is_slow: now.since(upload.began_at) >= SLOW_AFTER,
             is_crowded: other_bytes as u64 > room(limits) / 2,
         }
     }
@@ -207,7 +209,8 @@ mod tests {
         for is_too_long in [false, true] {
             let uploads = Uploads::default();
             for stream in 0..10 {
-                let (bytes, last_piece_us, state) = (vec![0], SLOW_AFTER_US, UploadState::Held);
+                let (bytes, last_piece_at, state) =
+                    (vec![0], Instant::START.plus(SLOW_AFTER), UploadState::Held);
                 uploads.put(
                     stream,
                     Upload {
@@ -215,8 +218,8 @@ mod tests {
                         bytes,
                         size: 1,
                         rule: 0,
-                        began_us: 0,
-                        last_piece_us,
+                        began_at: Instant::START,
+                        last_piece_at,
                         headers: Headers::default(),
                         may_pass: true,
                         is_too_long,
@@ -225,7 +228,7 @@ mod tests {
                 );
             }
             assert!(!uploads.has_room(1, &limits));
-            let moves = uploads.check_slow(SLOW_AFTER_US, &limits, |_, _| true);
+            let moves = uploads.check_slow(Instant::START.plus(SLOW_AFTER), &limits, |_, _| true);
             assert!(uploads.has_room(4, &limits) && !uploads.has_room(5, &limits));
             let streams: Vec<_> = moves.iter().map(|(stream, _)| *stream).collect();
             assert_eq!(streams, [0, 1, 2, 3], "the oldest uploads make room");

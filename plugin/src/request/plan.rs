@@ -7,6 +7,8 @@
 //! order. A rule can list its *previous* versions, whose names the claim carries too, so that a
 //! retry still finds its record after the rule has changed.
 
+use std::time::Duration;
+
 use latchkey_core::config::{Config, Execute, ExecuteTo, Rule, RuleMode};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::classify::challenge::is_payment;
@@ -122,7 +124,7 @@ impl Plan {
             budget: rule.retry.budget,
             // The engine sets these two later, if the request has to wait or belongs to a session.
             waited: false,
-            age_us: 0,
+            age: Duration::ZERO,
             // Whether the request must not run while the store is known to have lost data.
             heeds_loss: rule.heeds_loss,
             has_default_loss: rule.heeds_loss && rule.has_default_loss,

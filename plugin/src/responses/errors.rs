@@ -5,13 +5,15 @@
 //! running duplicate. The texts vary with the rule: `once_per` guards an order with any key, and
 //! `one_at_a_time` guards a login session, whose requests have no key.
 
+use std::time::Duration;
+
 use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{ResponseRule, Rule};
 use latchkey_core::http::problem::{ErrorFormat, Kind, Problem};
 use latchkey_core::http::retry_after::{Backoff, RetryAfter};
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::{Outcome, Response};
-use latchkey_core::time::SECOND_US;
+use latchkey_core::time::micros;
 
 use super::{HttpResponse, REPLAYED};
 use crate::metric::Metric;
@@ -49,7 +51,7 @@ impl HttpResponse {
             }
             Verdict::RuleChanged => (rule_changed(rule.retry.backoff), Metric::RuleChanged),
             Verdict::InProgress { .. } => (in_progress(rule), Metric::Conflicts),
-            Verdict::RetryLater { after_us } => (retry_later(after_us, rule), Metric::RetryLater),
+            Verdict::RetryLater { after } => (retry_later(after, rule), Metric::RetryLater),
             Verdict::OverBudget { scope, denied, window_s } => {
                 let response = Self::over_budget(scope, denied, window_s, &rule.responses);
                 return (response, Metric::OverBudget);
@@ -61,7 +63,7 @@ impl HttpResponse {
             Verdict::OrderCompleted { status } => (order_completed(status), Metric::OrderCompleted),
             Verdict::MayHavePaid => (may_have_paid(), Metric::Conflicts),
             // This request's own claim was granted earlier and has ended, so only a retry can run.
-            Verdict::Spent => (retry_later(0, rule), Metric::RetryLater),
+            Verdict::Spent => (retry_later(Duration::ZERO, rule), Metric::RetryLater),
         };
 
         (Self::problem(&problem, &rule.responses), metric)
@@ -70,8 +72,8 @@ impl HttpResponse {
     /// The error for a spent retry budget. It says which budget, and how it refills. The key's
     /// record does not change.
     fn over_budget(scope: Scope, denied: Denied, window_s: u32, rule: &ResponseRule) -> Self {
-        let Denied { quota, after_us } = denied;
-        let seconds = whole_seconds(after_us);
+        let Denied { quota, after } = denied;
+        let seconds = whole_seconds(after);
         let (status, sender) = match scope {
             Scope::Rule => (503, "the service gets"),
             Scope::Client => (429, "you send"),
@@ -283,15 +285,15 @@ fn retry_after_while_asking(rule: &Rule) -> RetryAfter {
     RetryAfter::spread(seconds, seconds)
 }
 
-/// Converts µs to whole seconds, rounded up and at least 1.
-fn whole_seconds(us: u64) -> u32 {
-    u32::try_from(us.div_ceil(SECOND_US)).unwrap_or(u32::MAX).max(1)
+/// A duration in whole seconds, rounded up and at least 1.
+fn whole_seconds(duration: Duration) -> u32 {
+    u32::try_from(micros(duration).div_ceil(1_000_000)).unwrap_or(u32::MAX).max(1)
 }
 
 /// The error for a retry that came too early. Jitter stretches its `Retry-After` to at most twice
 /// the wait, and adds no more than the backoff's cap.
-pub(super) fn retry_later(after_us: u64, rule: &Rule) -> Problem {
-    let seconds = whole_seconds(after_us);
+pub(super) fn retry_later(after: Duration, rule: &Rule) -> Problem {
+    let seconds = whole_seconds(after);
     let range = RetryAfter::spread(seconds, seconds.min(rule.retry.backoff.cap_s));
     Problem::new(
         Kind::RetryLater,

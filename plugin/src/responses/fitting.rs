@@ -5,6 +5,8 @@
 //! response of its key: a webhook event from an unauthenticated sender, who may only have guessed
 //! the event's id, or a JSON-RPC request, whose response must repeat its ids.
 
+use std::time::Duration;
+
 use latchkey_core::config::Rule;
 use latchkey_core::http::page;
 use latchkey_core::http::problem::{
@@ -85,7 +87,7 @@ impl HttpResponse {
         if is_refusal && recipient.has_other_body(made_for) && self.outcome == REPLAYED {
             // Tell the sender to retry: the stored rejection may be that of a forged webhook event
             // with another body. Only an old record has such a rejection for all bodies.
-            return Some(Self::problem(&retry_later(0, rule), &rule.responses));
+            return Some(Self::problem(&retry_later(Duration::ZERO, rule), &rule.responses));
         }
 
         let response = match recipient.fit(made_for, self.status, &self.headers, &self.body) {

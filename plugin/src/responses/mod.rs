@@ -15,7 +15,7 @@ pub use errors::{
 };
 pub(crate) use facts::ResponseFacts;
 pub use fitting::Reader;
-pub use storing::{is_stream, outcome, retry_after_us};
+pub use storing::{is_stream, outcome, retry_after};
 
 use latchkey_core::config::{ResponseRule, Rule};
 use latchkey_core::http::hint::{Hint, libraries_retry};

@@ -1,13 +1,15 @@
 //! What is stored of an upstream's response: all of it, only its status and `Location`, or only its
 //! `Retry-After`.
 
+use std::time::Duration;
+
 use latchkey_core::config::{NoStore, StoreRule};
-use latchkey_core::http::retry_after::upstream_us;
+use latchkey_core::http::retry_after::requested_delay;
 use latchkey_core::http::syntax::{connection_names, is_media_type, is_valid};
 use latchkey_core::record::{Outcome, Response};
 use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::headers::{answered, is_hop_by_hop, stored};
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 
 use super::{RETRY_AFTER, first_header};
 
@@ -96,22 +98,23 @@ fn may_store(headers: &[(String, Vec<u8>)], rule: &StoreRule) -> bool {
     }
 }
 
-/// How long an upstream's response asks its client to wait before a retry, in µs and up to `max_s`.
+/// How long an upstream's response asks its client to wait before a retry, up to `max_s`.
 /// Only 429 and 503 mean the retry of the same request (RFC 6585 §4, RFC 9110 §15.6.4).
 #[must_use]
-pub fn retry_after_us(
+pub fn retry_after(
     status: u16,
     headers: &[(String, Vec<u8>)],
     max_s: u32,
     now: Option<StoreTime>,
-) -> u64 {
+) -> Duration {
     if !matches!(status, 429 | 503) {
-        return 0;
+        return Duration::ZERO;
     }
-    let Some(value) = first_header(headers, RETRY_AFTER) else { return 0 };
+    let Some(value) = first_header(headers, RETRY_AFTER) else { return Duration::ZERO };
 
-    let requested_us = upstream_us(value, first_header(headers, "date"), now).unwrap_or(0);
-    requested_us.min(u64::from(max_s).saturating_mul(SECOND_US))
+    let requested =
+        requested_delay(value, first_header(headers, "date"), now).unwrap_or(Duration::ZERO);
+    requested.min(Duration::from_secs(max_s.into()))
 }
 
 /// The header names that `Connection` lists, which apply only to this hop.

@@ -1,5 +1,7 @@
 //! The status, headers and body of replays, errors and fresh responses.
 
+use std::time::Duration;
+
 use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{AnswerWhen, Config, NoStore, StoreRule};
 use latchkey_core::fingerprint::{Parts, Secret};
@@ -7,6 +9,7 @@ use latchkey_core::http::retry_after::Backoff;
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
 use latchkey_core::request::recipient::Recipient;
+use latchkey_core::time::micros;
 
 use super::*;
 use crate::metric::Metric;
@@ -28,7 +31,7 @@ fn rule() -> Rule {
     Config::from_json(json.as_bytes()).unwrap().rules.remove(0)
 }
 
-const DENIED: Denied = Denied { quota: 11, after_us: 2_000_001 };
+const DENIED: Denied = Denied { quota: 11, after: Duration::from_micros(2_000_001) };
 const DATE: &str = "Mon, 07 Dec 2026 07:00:00 GMT";
 
 fn store(response_body_max_bytes: u32) -> StoreRule {
@@ -108,15 +111,18 @@ fn a_retry_whose_response_was_not_stored_gets_409_with_the_location() {
 fn each_kind_of_refused_claim_has_its_status_problem_type_retry_after_and_metric() {
     let expected = [
         (
-            Verdict::InProgress { age_us: 1, lease_left_us: 90_000_000 },
+            Verdict::InProgress {
+                age: Duration::from_micros(1),
+                lease_left: Duration::from_secs(90),
+            },
             (409, Kind::RequestInProgress, Some((7, 14)), Metric::Conflicts),
         ),
         (
-            Verdict::RetryLater { after_us: 2_000_001 },
+            Verdict::RetryLater { after: Duration::from_micros(2_000_001) },
             (503, Kind::RetryLater, Some((3, 6)), Metric::RetryLater),
         ),
         (
-            Verdict::RetryLater { after_us: 0 },
+            Verdict::RetryLater { after: Duration::ZERO },
             (503, Kind::RetryLater, Some((1, 2)), Metric::RetryLater),
         ),
         (Verdict::Spent, (503, Kind::RetryLater, Some((1, 2)), Metric::RetryLater)),
@@ -160,7 +166,8 @@ fn each_kind_of_refused_claim_has_its_status_problem_type_retry_after_and_metric
 
 #[test]
 fn a_huge_retry_delay_saturates_the_retry_after_header() {
-    let (mut answer, _) = response_to(Verdict::RetryLater { after_us: u64::MAX });
+    let (mut answer, _) =
+        response_to(Verdict::RetryLater { after: Duration::from_micros(u64::MAX) });
     answer.draw(u64::MAX);
     assert_eq!(text(&answer, "retry-after").as_deref(), Some("4294967295"));
 }
@@ -175,7 +182,7 @@ fn the_error_for_a_spent_retry_budget_describes_it_in_ratelimit_headers() {
     };
     let (policy, left) = fields(DENIED);
     assert_eq!((policy.as_str(), left.as_str()), ("\"retry\";q=11;w=10", "\"retry\";r=0;t=3"));
-    let (policy, _) = fields(Denied { quota: u64::MAX, after_us: 0 });
+    let (policy, _) = fields(Denied { quota: u64::MAX, after: Duration::ZERO });
     assert_eq!(policy, "\"retry\";q=999999999999999;w=10", "an integer of a structured field");
 }
 
@@ -191,8 +198,8 @@ fn every_latchkey_error_response_and_every_replayed_failure_says_whether_to_retr
         (Verdict::Held { last_status: None }, "false"),
         (Verdict::Mismatch(Vec::new()), "false"),
         (tombstone, "false"),
-        (Verdict::RetryLater { after_us: 1 }, "true"),
-        (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, "true"),
+        (Verdict::RetryLater { after: Duration::from_micros(1) }, "true"),
+        (Verdict::InProgress { age: Duration::ZERO, lease_left: Duration::ZERO }, "true"),
         (replay(409), "false"),
         (replay(501), "false"),
     ] {
@@ -208,24 +215,28 @@ fn every_latchkey_error_response_and_every_replayed_failure_says_whether_to_retr
 #[test]
 fn an_upstreams_retry_after_is_capped_and_counts_only_for_429_and_503() {
     let us = |status, value: &str| {
-        retry_after_us(status, &lines(&[("date", DATE), ("retry-after", value)]), 300, None)
+        micros(retry_after(status, &lines(&[("date", DATE), ("retry-after", value)]), 300, None))
     };
     assert_eq!((us(503, "7"), us(429, "7")), (7_000_000, 7_000_000));
     assert_eq!(us(503, "Mon, 07 Dec 2026 07:00:09 GMT"), 9_000_000);
     assert_eq!(us(503, "301"), 300_000_000);
     assert_eq!((us(503, "soon"), us(503, "-1")), (0, 0));
     assert_eq!((us(409, "7"), us(500, "7")), (0, 0), "it means something else there");
-    assert_eq!(retry_after_us(503, &[], 300, None), 0);
-    assert_eq!(retry_after_us(503, &lines(&[("retry-after", "7")]), 0, None), 0, "turned off");
+    assert_eq!(retry_after(503, &[], 300, None), Duration::ZERO);
+    assert_eq!(
+        retry_after(503, &lines(&[("retry-after", "7")]), 0, None),
+        Duration::ZERO,
+        "turned off"
+    );
 }
 
 #[test]
 fn the_texts_of_all_error_responses_match_the_snapshot() {
     let tombstone = Outcome::Tombstone { status: 201, location: None };
     let verdicts = [
-        Verdict::InProgress { age_us: 1, lease_left_us: 1 },
+        Verdict::InProgress { age: Duration::from_micros(1), lease_left: Duration::from_micros(1) },
         Verdict::Completed(tombstone),
-        Verdict::RetryLater { after_us: 1 },
+        Verdict::RetryLater { after: Duration::from_micros(1) },
         Verdict::Exhausted { last_status: Some(503) },
         Verdict::Exhausted { last_status: None },
         Verdict::Held { last_status: Some(500) },
@@ -415,7 +426,10 @@ fn while_the_service_is_asked_for_an_outcome_retries_get_a_reworded_in_progress_
     for errors in [ErrorFormat::Problem, ErrorFormat::Acp, ErrorFormat::Ucp, ErrorFormat::Events] {
         let mut rule = rule();
         rule.responses.errors = errors;
-        let running = Verdict::InProgress { age_us: 1, lease_left_us: 1 };
+        let running = Verdict::InProgress {
+            age: Duration::from_micros(1),
+            lease_left: Duration::from_micros(1),
+        };
         let (running, _) = HttpResponse::verdict(running, &rule);
         let (asking, metric) = HttpResponse::verdict(
             Verdict::Asking { last_status: Some(503), has_open_call: false },

@@ -6,8 +6,9 @@
 
 #![expect(unsafe_code, reason = "the host's functions are foreign functions")]
 
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{self, UNIX_EPOCH};
 
+use latchkey_core::time::{StoreTime, micros};
 use latchkey_core::wire::stream;
 use proxy_wasm::hostcalls;
 use proxy_wasm::types::LogLevel;
@@ -16,10 +17,11 @@ use super::header_map;
 use super::hold::{BODY_CALLBACK, BodyCallback};
 use crate::filter::host::{Buffer, Host, Map, MetricType};
 use crate::responses::HttpResponse;
+use crate::time::{Instant, millis};
 
 /// The real Envoy as the filter's host, called through the Proxy-Wasm ABI.
 pub(super) struct Envoy {
-    started: Instant,
+    started: time::Instant,
 }
 
 /// Envoy's life span of filter state that internal redirects carry over (`foreign.cc`,
@@ -140,12 +142,6 @@ fn read_from_host(host_call: impl FnOnce(*mut *mut u8, *mut usize) -> u32) -> Op
     (status == OK).then(|| take_ownership(data, size))
 }
 
-/// `Duration::as_micros` needs 128 bits, which are slow in WebAssembly. Envoy's clocks have only 64
-/// bits of ns.
-fn micros(time: Duration) -> u64 {
-    time.as_secs().wrapping_mul(1_000_000).wrapping_add(time.subsec_micros().into())
-}
-
 /// The argument by which a gRPC stream names its cluster. `None` if the names are too long.
 ///
 /// Envoy first tries to parse this argument as a protobuf `GrpcService`, and some cluster names
@@ -174,7 +170,7 @@ fn encode_field(tag: char, content: &str) -> Option<String> {
 
 impl Envoy {
     pub(super) fn new() -> Self {
-        Self { started: Instant::now() }
+        Self { started: time::Instant::now() }
     }
 }
 
@@ -365,7 +361,7 @@ impl Host for Envoy {
         body: &[u8],
         timeout_ms: u32,
     ) -> Option<u32> {
-        let timeout = Duration::from_millis(u64::from(timeout_ms));
+        let timeout = millis(timeout_ms);
         // SAFETY: a value may be invalid UTF-8, so nothing may read it as text. The SDK has no call
         // for bytes, and only uses `len` and `as_bytes` (`serialize_map`). Cargo.toml pins its
         // version.
@@ -428,12 +424,12 @@ impl Host for Envoy {
         getrandom::fill(bytes).is_ok()
     }
 
-    fn now_us(&self) -> u64 {
-        micros(self.started.elapsed())
+    fn now(&self) -> Instant {
+        Instant::START.plus(self.started.elapsed())
     }
 
-    fn unix_us(&self) -> u64 {
-        UNIX_EPOCH.elapsed().map_or(0, micros)
+    fn time_of_day(&self) -> StoreTime {
+        StoreTime(UNIX_EPOCH.elapsed().map_or(0, micros))
     }
 
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {

@@ -1,6 +1,7 @@
 //! The filter's configuration, as operators may write it.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use latchkey_core::config::{ClientName, Config, ConfigError, Execute, NO_RULE, Rule, Target};
 use latchkey_core::fingerprint::Secret;
@@ -184,10 +185,10 @@ fn accepted(config: &Config) {
 fn bounded(config: &Config, rule: &Rule) {
     let terms = rule.terms;
     assert!(rule.name != NO_RULE);
-    assert!(terms.lease_us >= 6_000 * u64::from(config.state.timeout_ms));
-    assert!((5_000_000..=3_600_000_000).contains(&terms.lease_us));
-    assert!(terms.lease_us <= terms.ttl_us && terms.ttl_us <= terms.held_ttl_us);
-    assert!(terms.held_ttl_us <= 90 * 86_400 * 1_000_000);
+    assert!(terms.lease >= Duration::from_micros(6_000 * u64::from(config.state.timeout_ms)));
+    assert!((5_000_000..=3_600_000_000).contains(&terms.lease.as_micros()));
+    assert!(terms.lease <= terms.ttl && terms.ttl <= terms.held_ttl);
+    assert!(terms.held_ttl <= Duration::from_hours(2_160));
     assert!((1..=10_000).contains(&terms.attempts_max));
     retries(rule);
     assert!((1..=1024).contains(&rule.key.length_max));

@@ -8,9 +8,6 @@ use latchkey_core::budget::Limits;
 use latchkey_core::config::{Config, Execute, KeyRule, Part, Rule};
 use serde_json::{Map, Value, json};
 
-const US_PER_MS: u64 = 1000;
-const US_PER_S: u64 = 1_000_000;
-
 /// Stands in the place of a rule's name for the fields at the top of the configuration.
 const ALL_RULES: &str = "(all)";
 
@@ -55,11 +52,11 @@ fn rule(rule: &Rule) -> Value {
         "cooldown_s": rule.cooldown_s,
         "execute": { "timeout_ms": timeout_ms, "listen_ms": listen_ms },
         "fingerprint": fingerprint,
-        "held_ttl_s": rule.terms.held_ttl_us / US_PER_S,
+        "held_ttl_s": rule.terms.held_ttl.as_secs(),
         "key": key(&rule.key),
         "label": parts(&rule.label),
         "label_repeats": rule.terms.label_repeats,
-        "lease_ms": rule.terms.lease_us / US_PER_MS,
+        "lease_ms": rule.terms.lease.as_millis(),
         "match": { "methods": sorted(&rule.matches.methods), "ignore_case": rule.matches.ignore_case },
         "mode": rule.mode,
         "on_ambiguous": rule.terms.on_ambiguous,
@@ -79,7 +76,7 @@ fn rule(rule: &Rule) -> Value {
         "second_person": rule.terms.second_person,
         "store": store(rule),
         "stranger_keys_max": rule.stranger_keys_max,
-        "ttl_s": rule.terms.ttl_us / US_PER_S,
+        "ttl_s": rule.terms.ttl.as_secs(),
         "unkeyed_retries": rule.unkeyed_retries,
     })
 }

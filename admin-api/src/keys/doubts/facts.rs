@@ -6,6 +6,8 @@
 //! may have paid it too. A *line* is a row of a payment provider's export, by which an operator
 //! decides keys. A *gap* is a reason why the search for other keys is incomplete.
 
+use std::time::Duration;
+
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_core::doubt::{self, Gap, NamedBy, OtherKey};
 use latchkey_core::label::{KEYS_MAX, Standing};
@@ -185,10 +187,10 @@ fn standing(other: &OtherKey) -> String {
 
 /// For example `2026-05-04 14:02:11 UTC`.
 fn time(at: StoreTime) -> String {
-    format!("{} UTC", time_text::date_and_time(at.0))
+    format!("{} UTC", time_text::date_and_time(at))
 }
 
 /// The first whole second that is not before `at`.
 fn next_second(at: StoreTime) -> String {
-    time(at.plus(999_999))
+    time(at.plus(Duration::from_micros(999_999)))
 }

@@ -364,7 +364,7 @@ impl Gatherer<'_> {
             is_order: key.is_order,
             is_other_step: are_two_steps(&own.request, &key.request),
             standing: key.standing.without_record(),
-            at: StoreTime(key.at_us),
+            at: key.at_us,
             identity: None,
         });
     }

@@ -84,5 +84,5 @@ pub(crate) async fn find_many(
 
     let results = search(&admin, &filter, &Vec::from_iter(&searches)).await?;
     let keys = records::with_identities(&admin, &filter.scope, identities).await?;
-    Ok(Json(FoundManyKeys { results, keys, now_us: admin.driver.moment().now.0 }))
+    Ok(Json(FoundManyKeys { results, keys, now_us: admin.driver.moment().now }))
 }

@@ -10,6 +10,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::list::FoundKeys;
 use latchkey_core::key::identity::Identity;
+use latchkey_core::time::StoreTime;
 
 use super::records::Reader;
 use super::terms::{Filter, Rank, SearchTerms};
@@ -122,9 +123,9 @@ async fn search_among(
         run_all(reading).await?;
     }
 
-    let now_us = admin.driver.moment().now.0;
+    let now = admin.driver.moment().now;
     let results = progress.into_iter().filter_map(|search| search.found);
-    Ok(results.map(|found| FoundKeys { now_us, ..found }).collect())
+    Ok(results.map(|found| FoundKeys { now_us: now, ..found }).collect())
 }
 
 async fn run_all(steps: Vec<impl Future<Output = ApiResult<()>>>) -> ApiResult<()> {
@@ -181,7 +182,7 @@ impl Progress<'_> {
             exact,
             is_rejected_request: false,
             client: self.client.clone(),
-            now_us: 0,
+            now_us: StoreTime(0),
         }
     }
 

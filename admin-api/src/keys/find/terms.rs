@@ -127,7 +127,7 @@ impl<'a> SearchTerms<'a> {
         }
 
         if found.client == *text {
-            return Some(Rank::Client(Reverse(found.changed_at_us)));
+            return Some(Rank::Client(Reverse(found.changed_at_us.0)));
         }
 
         let is_part = label.contains(lower) || found.key.to_ascii_lowercase().contains(lower);

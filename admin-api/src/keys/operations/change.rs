@@ -63,6 +63,7 @@ pub(crate) struct Change {
 }
 
 /// What the store gets.
+#[expect(clippy::large_enum_variant, reason = "a request has at most a few hundred steps")]
 pub(super) enum Step {
     /// This event, which changes the key.
     Apply(Box<Event>),

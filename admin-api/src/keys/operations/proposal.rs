@@ -9,13 +9,14 @@
 //! `update` return the change to the row (`None` for no write), and then the caller's result.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::{KeySummary, ProposedChange};
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
-use latchkey_core::time::{DAY_US, MINUTE_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_state::tables::{Encoding, Json, PlainText, RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name};
 use serde::{Deserialize, Serialize};
@@ -30,17 +31,17 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::secrets::cipher::Cipher;
 
 /// How long a proposal waits: over a weekend.
-const LIFETIME_US: u64 = 3 * DAY_US;
+const LIFETIME: Duration = Duration::from_hours(3 * 24);
 
 /// How long an approval can take from reading the proposal to changing the key, with a wide margin.
-const APPROVAL_US: u64 = MINUTE_US;
+const APPROVAL: Duration = Duration::from_mins(1);
 
 /// A proposal as the store has it: an array of these three values.
 #[derive(Clone, Serialize, Deserialize)]
-#[serde(from = "(u64, Vec<String>, Details)", into = "(u64, Vec<String>, Details)")]
+#[serde(from = "(StoreTime, Vec<String>, Details)", into = "(StoreTime, Vec<String>, Details)")]
 struct StoredProposal {
     /// When it expires, in µs since the Unix epoch.
-    until_us: u64,
+    until_us: StoreTime,
     /// The tokens with its author's name. The proposal ends with any of them.
     token_ids: Vec<String>,
     details: Details,
@@ -56,23 +57,23 @@ struct Details {
     /// Until when an approval may be on its way to the key, in µs since the Unix epoch. 0 if no
     /// approval has begun.
     #[serde(default)]
-    approving_until_us: u64,
+    approving_until_us: StoreTime,
 }
 
 impl StoredProposal {
     fn put(self) -> RowChange<Self> {
-        let kept = Kept::Until(StoreTime(self.until_us));
+        let kept = Kept::Until(self.until_us);
         RowChange::Put(self, kept)
     }
 }
 
-impl From<(u64, Vec<String>, Details)> for StoredProposal {
-    fn from((until_us, token_ids, details): (u64, Vec<String>, Details)) -> Self {
-        Self { until_us, token_ids, details }
+impl From<(StoreTime, Vec<String>, Details)> for StoredProposal {
+    fn from((until, token_ids, details): (StoreTime, Vec<String>, Details)) -> Self {
+        Self { until_us: until, token_ids, details }
     }
 }
 
-impl From<StoredProposal> for (u64, Vec<String>, Details) {
+impl From<StoredProposal> for (StoreTime, Vec<String>, Details) {
     fn from(stored: StoredProposal) -> Self {
         (stored.until_us, stored.token_ids, stored.details)
     }
@@ -255,8 +256,9 @@ async fn waiting(
     stored: StoredProposal,
     record: &Record,
 ) -> ApiResult<Option<Proposal>> {
-    let StoredProposal { until_us, token_ids, details: Details { proposal, proof, .. } } = stored;
-    let is_current = until_us > admin.driver.moment().now.0
+    let StoredProposal { until_us: until, token_ids, details: Details { proposal, proof, .. } } =
+        stored;
+    let is_current = until > admin.driver.moment().now
         && (proposal.seen.fence, proposal.seen.revision) == (record.fence.0, record.revision);
     if !is_current {
         return Ok(None);
@@ -267,8 +269,8 @@ async fn waiting(
         return Ok(Some(Proposal { id: id(&proposal), ..proposal }));
     }
 
-    let since_us = until_us.saturating_sub(LIFETIME_US);
-    let author = Author { name: &proposal.actor, proof: proof.as_ref(), since_us };
+    let since = until.minus(LIFETIME);
+    let author = Author { name: &proposal.actor, proof: proof.as_ref(), since };
     let author = admin.access.author(&admin.driver, author).await?;
     let valid_token_ids = admin.access.token_ids(&admin.driver, &proposal.actor).await?;
     let has_right = author.is_some_and(|author| author.changes().has(&record.subject.namespace))
@@ -297,28 +299,31 @@ pub(super) async fn write(
     if needs_pointer {
         // Lists may not read this key, so they find its proposal through a pointer. The pointer is
         // written before the proposal, and must not expire before it.
-        let until = admin.driver.moment().now.plus(LIFETIME_US + APPROVAL_US);
+        let until = admin.driver.moment().now.plus(LIFETIME + APPROVAL);
         proposal_pointers::add(admin, identity, proposal.seen, until).await?;
     }
 
     let put = |earlier: Option<StoredProposal>, moment: Moment| {
-        let mut approving_until_us = 0;
+        let mut approving_until = StoreTime(0);
         if let Some(StoredProposal { details: earlier, .. }) = earlier {
             let earlier_id = id(&earlier.proposal);
             let is_being_approved =
-                earlier.proposal.seen == proposal.seen && earlier.approving_until_us > moment.now.0;
+                earlier.proposal.seen == proposal.seen && earlier.approving_until_us > moment.now;
             if earlier_id == id(proposal) {
                 // To repeat a proposal does not call back an approval that is on its way.
-                approving_until_us = earlier.approving_until_us;
+                approving_until = earlier.approving_until_us;
             } else if is_being_approved || Some(earlier_id) != *replaces {
                 return (None, Err(ChangeError::OtherProposal));
             }
         }
 
-        let details =
-            Details { proposal: proposal.clone(), proof: proof.cloned(), approving_until_us };
-        let until_us = moment.now.plus(LIFETIME_US).0;
-        (Some(StoredProposal { until_us, token_ids: tokens.clone(), details }.put()), Ok(()))
+        let details = Details {
+            proposal: proposal.clone(),
+            proof: proof.cloned(),
+            approving_until_us: approving_until,
+        };
+        let until = moment.now.plus(LIFETIME);
+        (Some(StoredProposal { until_us: until, token_ids: tokens.clone(), details }.put()), Ok(()))
     };
     table(admin, cipher).update(name, put).await?
 }
@@ -336,7 +341,7 @@ pub(super) async fn begin_approval(
     let cipher = Cipher::new(&admin.settings.secrets, name).await?;
     let note = |stored: Option<StoredProposal>, moment: Moment| match stored {
         Some(mut stored) if id(&stored.details.proposal) == proposal.id => {
-            stored.details.approving_until_us = moment.now.plus(APPROVAL_US).0;
+            stored.details.approving_until_us = moment.now.plus(APPROVAL);
             (Some(stored.put()), true)
         }
         Some(_) | None => (None, false),
@@ -354,7 +359,7 @@ pub(super) async fn remove(
     let cipher = Cipher::new(&admin.settings.secrets, name).await?;
     let delete = |stored: Option<StoredProposal>, moment: Moment| match stored {
         Some(stored) if id(&stored.details.proposal) == proposal.id => {
-            if stored.details.approving_until_us > moment.now.0 {
+            if stored.details.approving_until_us > moment.now {
                 (None, Removal::BeingApproved)
             } else {
                 (Some(RowChange::Delete), Removal::Removed)

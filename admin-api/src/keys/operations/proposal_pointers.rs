@@ -24,7 +24,7 @@ pub(super) struct Pointer {
     /// The version of the key that the proposal is for.
     pub(super) seen: SeenKey,
     /// When it expires, in µs since the Unix epoch.
-    until_us: u64,
+    until_us: StoreTime,
 }
 
 /// Whether a proposal for this key needs a pointer. Lists always read stuck and running keys.
@@ -49,6 +49,6 @@ pub(super) async fn add(
     seen: SeenKey,
     until: StoreTime,
 ) -> Result<(), StoreError> {
-    let pointer = Pointer { identity: identity.to_hex(), seen, until_us: until.0 };
+    let pointer = Pointer { identity: identity.to_hex(), seen, until_us: until };
     table(admin).put(name(identity, seen), &pointer, Kept::Listed).await
 }

@@ -15,6 +15,7 @@ use latchkey_core::doubt::{NamedBy, OtherKeys};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, Operation, Reply};
 use latchkey_core::record::Record;
+use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -158,7 +159,7 @@ async fn carry_out(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
             phase: Phase::Outcome,
             intent: Some(number),
             outcome: Some(operated.outcome),
-            at_us: results.at_us.unwrap_or(entry.at_us),
+            at_us: results.at.unwrap_or(entry.at_us),
             ..entry
         });
 
@@ -190,7 +191,7 @@ async fn carry_out(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
 /// time are missing at the end.
 struct StoreResults {
     /// The store's time of the applied changes.
-    at_us: Option<u64>,
+    at: Option<StoreTime>,
     applied: std::vec::IntoIter<Result<Reply, StoreError>>,
     proposed: std::vec::IntoIter<Result<(), ChangeError>>,
 }
@@ -225,7 +226,7 @@ async fn send_to_store(admin: &Admin, intents: &[Intent]) -> StoreResults {
     let (applied, proposed) =
         tokio::join!(timeout(STORE_TIMEOUT, admin.driver.apply(operations)), proposing);
 
-    let (at_us, results) = match applied {
+    let (at, results) = match applied {
         Ok(Ok(applied)) => (Some(applied.now.0), applied.results),
         Ok(Err(error)) => {
             warn!(%error, "the result of a change is unknown");
@@ -236,7 +237,11 @@ async fn send_to_store(admin: &Admin, intents: &[Intent]) -> StoreResults {
             (None, Vec::new())
         }
     };
-    StoreResults { at_us, applied: results.into_iter(), proposed: proposed.into_iter() }
+    StoreResults {
+        at: at.map(StoreTime),
+        applied: results.into_iter(),
+        proposed: proposed.into_iter(),
+    }
 }
 
 impl StoreResults {

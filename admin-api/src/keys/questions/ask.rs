@@ -5,7 +5,6 @@
 //! In trial mode, answers are only shown, and change no key.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use latchkey_api::questions::{Answer, AnsweredQuestion};
 use latchkey_core::doubt::last_claim;
@@ -19,7 +18,7 @@ use super::decide::{self, Next};
 use super::find::AskedKey;
 use crate::Admin;
 use crate::questions::answer::{ServiceReply, Statement};
-use crate::questions::history::{self, QUESTION_US};
+use crate::questions::history::{self, QUESTION};
 use crate::questions::lookup::{self, Found, Wanted};
 use crate::questions::question;
 use crate::secrets::random::random_hex;
@@ -28,7 +27,7 @@ use crate::webhooks::Lookup;
 /// Asks about the key, if it is still due, and returns the answer. `Ok(None)` if no question was
 /// sent. `server` is this server's id.
 pub(super) async fn about(admin: Arc<Admin>, server: String, identity: Identity) -> Asked {
-    let limit = Duration::from_micros(QUESTION_US);
+    let limit = QUESTION;
     // The call to the service has a shorter limit, so only the store can take this long.
     let late = |_| Err(StoreError::Late(format!("a question took over {} s", limit.as_secs())));
     timeout(limit, ask(&admin, &server, identity)).await.unwrap_or_else(late)
@@ -53,7 +52,7 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
         Next::LeaveToPerson(why) => (why.clone(), Some(why)),
     };
     let entry = AnsweredQuestion {
-        at_us: at.0,
+        at_us: at,
         count: 1,
         fence: record.fence.0,
         attempt: record.attempt,

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use latchkey_api::questions::Answer;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::{SECOND, StoreTime};
 
 use crate::questions::history::Due;
 
@@ -88,7 +88,7 @@ impl Queue {
     /// question.
     pub(super) fn start(&mut self, now: StoreTime) -> Option<Identity> {
         // The distance counts in both directions, because the store's clock can jump back.
-        self.ended.retain(|at| at.0.abs_diff(now.0) < SECOND_US);
+        self.ended.retain(|at| at.distance(now) < SECOND);
 
         let is_failing = self.failures_in_a_row >= FAILURES_MAX;
         let (rate, running_max) = if is_failing {

@@ -7,6 +7,7 @@
 
 use std::cmp::Reverse;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -17,7 +18,7 @@ use latchkey_api::client_reports::{
 };
 use latchkey_api::problem::Code;
 use latchkey_core::hex;
-use latchkey_core::time::{DAY_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_state::tables::{Encoding, Table};
 use latchkey_state::{Collection, Kept, Name};
 use serde::{Deserialize, Serialize};
@@ -34,7 +35,7 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::secrets::random::random_hex;
 use crate::{Admin, audit, namespaces};
 
-const LIFE_US: u64 = 7 * DAY_US;
+const LIFE: Duration = Duration::from_hours(7 * 24);
 
 /// The longest name of a client that gateways accept, in bytes. Those of namespaces are shorter.
 const NAME_BYTES_MAX: usize = 512;
@@ -69,7 +70,7 @@ pub(super) struct StoredReportLink {
     /// The link's namespace. If none was known, or if 0.3.0 made the link, it has all namespaces in
     /// which its author could change keys.
     pub(super) scope: Scope,
-    pub(super) expires_at_us: u64,
+    pub(super) expires_at_us: StoreTime,
     /// Links of 0.3.0 have none, and are not listed.
     #[serde(default)]
     origin: Option<Origin>,
@@ -81,7 +82,7 @@ struct Origin {
     actor: String,
     proof: Option<Proof>,
     reason: String,
-    created_at_us: u64,
+    created_at_us: StoreTime,
 }
 
 impl StoredReportLink {
@@ -99,14 +100,14 @@ impl StoredReportLink {
 
     /// Whether the link has not expired, and its author may still change keys in its namespace.
     async fn works(&self, admin: &Admin) -> ApiResult<bool> {
-        if self.expires_at_us <= admin.driver.moment().now.0 {
+        if self.expires_at_us <= admin.driver.moment().now {
             return Ok(false);
         }
 
-        let Some(Origin { actor, proof, created_at_us, .. }) = &self.origin else {
+        let Some(Origin { actor, proof, created_at_us: created_at, .. }) = &self.origin else {
             return Ok(true);
         };
-        let author = Author { name: actor, proof: proof.as_ref(), since_us: *created_at_us };
+        let author = Author { name: actor, proof: proof.as_ref(), since: *created_at };
         let author = admin.access.author(&admin.driver, author).await?;
         Ok(author.is_some_and(|author| author.changes().covers(&self.scope)))
     }
@@ -161,22 +162,26 @@ pub(crate) async fn share(
     let scope = choose_namespace(&admin, &actor, &client, namespace.as_deref()).await?;
     check_room(&admin, &scope).await?;
 
-    let created_at_us = admin.driver.moment().now.0;
-    let expires_at_us = (created_at_us + LIFE_US).min(actor.expires_at_us.unwrap_or(u64::MAX));
+    let created_at = admin.driver.moment().now;
+    let expires_at = (created_at.plus(LIFE)).min(actor.expires_at.unwrap_or(StoreTime(u64::MAX)));
     let origin = Origin {
         actor: actor.name.clone(),
         proof: actor.proof.clone(),
         reason: reason.clone(),
-        created_at_us,
+        created_at_us: created_at,
     };
     let query = ReportQuery { client, namespace: None, language };
-    let link = StoredReportLink { query, scope, expires_at_us, origin: Some(origin) };
+    let link = StoredReportLink { query, scope, expires_at_us: expires_at, origin: Some(origin) };
 
     let secret = random_hex::<16>();
     let table = table(&admin);
     let adding = table.add(name(&secret), &link, Kept::Listed);
     audited_as(&admin, entry(&admin, &actor, Action::ShareReport, &link, reason), adding).await?;
-    Ok(Json(ReportLink { id: id(&secret), path: format!("{PATH}?link={secret}"), expires_at_us }))
+    Ok(Json(ReportLink {
+        id: id(&secret),
+        path: format!("{PATH}?link={secret}"),
+        expires_at_us: expires_at,
+    }))
 }
 
 /// The namespace for a new link: the one that `actor` has `asked` for, or else the only one that
@@ -286,7 +291,7 @@ pub(crate) async fn revoke(
     let link = link.filter(|link| actor.changes().covers(&link.scope)).ok_or_else(not_found)?;
 
     let markers = Table::with_encoding(admin.driver.side_data(), Collection::Links, RevokedMarker);
-    let revoking = markers.put(name, &RevokedMarker, Kept::Until(StoreTime(link.expires_at_us)));
+    let revoking = markers.put(name, &RevokedMarker, Kept::Until(link.expires_at_us));
     audited_as(&admin, entry(&admin, &actor, Action::RevokeReportLink, &link, reason), revoking)
         .await?;
     Ok(Json(link.into_info(name)))

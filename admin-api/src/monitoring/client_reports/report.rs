@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use latchkey_api::Named as _;
 use latchkey_api::client_reports::{ClientReport, Language, Rejected, ReportQuery};
-use latchkey_api::keys::retention::DAY_US;
 use latchkey_api::results::{RequestResult, label};
 use latchkey_api::statistics::Sums;
 use latchkey_api::text::{count, many};
+use latchkey_core::time::{DAY, StoreTime};
 use latchkey_state::reports::client_reports::{Example, HISTORY_DAYS, History, IDLE_DAYS};
 use latchkey_state::statistics::Statistic;
 
@@ -201,7 +201,7 @@ fn by_day(text: &mut Document, history: &History, causes: &[(&Cause, u64)]) {
             continue;
         }
 
-        let midnight = date_and_time(day.saturating_mul(DAY_US));
+        let midnight = date_and_time(StoreTime::from_unix_s(day.saturating_mul(DAY.as_secs())));
         let date = midnight.split(' ').next().unwrap_or_default();
         let mut row = vec![date.to_owned()];
         row.extend(rejections.into_iter().map(|requests| count(requests.unwrap_or(0))));

@@ -55,8 +55,8 @@ pub(crate) async fn check(
     }
 
     let numbers = admin.log.append(&intents).await?;
-    let at_us = admin.driver.moment().now.0;
-    let own_check = Check { actor: actor.name.clone(), at_us, note: note.to_owned() };
+    let at = admin.driver.moment().now;
+    let own_check = Check { actor: actor.name.clone(), at_us: at, note: note.to_owned() };
     let marked = duplicates.check_all(&unchecked_names, &own_check).await?;
 
     let mut outcomes = Vec::new();
@@ -79,7 +79,7 @@ pub(crate) async fn check(
             phase: Phase::Outcome,
             intent: Some(number),
             outcome: outcome.map(Into::into),
-            at_us,
+            at_us: at,
             ..entry
         });
     }

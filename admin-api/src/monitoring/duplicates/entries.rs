@@ -4,6 +4,7 @@
 use std::ops::Range;
 
 use latchkey_api::duplicates::{DuplicateCause, DuplicateCheck, DuplicateEntry, DuplicateQuery};
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::duplicates::Cause;
 use latchkey_state::duplicates::{Check, Duplicate, List, ListedDuplicate, id_of};
 use latchkey_state::{Name, StoreError};
@@ -26,7 +27,7 @@ pub(super) const AFTER_RELEASE: &[List] = &[List::AfterRelease];
 /// entries of all lists sort by time.
 pub(super) struct Reader {
     lists: &'static [List],
-    start_us: u64,
+    start: StoreTime,
     /// The cursor: the next chunk has only greater names, which are older entries. `None` at the
     /// end.
     after: Option<Name>,
@@ -34,7 +35,11 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(lists: &'static [List], times: &Range<u64>) -> Self {
-        Self { lists, start_us: times.start, after: Some(lists[0].before(times.end)) }
+        Self {
+            lists,
+            start: StoreTime(times.start),
+            after: Some(lists[0].before(StoreTime(times.end))),
+        }
     }
 
     /// Leaves out the entry with this name, and all newer ones.
@@ -56,7 +61,7 @@ impl Reader {
 
         chunk.sort_by_key(|listed| self.lists[0].place_of(listed.name));
         chunk.truncate(CHUNK);
-        chunk.retain(|listed| listed.at_us >= self.start_us);
+        chunk.retain(|listed| listed.at >= self.start);
         // Only a full chunk can have more entries after it.
         self.after = chunk.get(CHUNK - 1).map(|last| last.name);
         Ok(if chunk.is_empty() { None } else { Some(chunk) })
@@ -72,7 +77,7 @@ pub(super) fn is_wanted(duplicate: &Duplicate, query: &DuplicateQuery, scope: &S
 }
 
 pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
-    let check = |Check { actor, at_us, note }: Check| DuplicateCheck { actor, at_us, note };
+    let check = |Check { actor, at_us: at, note }: Check| DuplicateCheck { actor, at_us: at, note };
     DuplicateEntry {
         id: id_of(name),
         identity: duplicate.identity,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::Response;
 use latchkey_api::duplicates::{DuplicateCause, DuplicateEntry, DuplicateQuery};
+use latchkey_core::time::StoreTime;
 use latchkey_state::duplicates::List;
 
 use super::entries::{AFTER_RELEASE, MAY_HAVE_RUN_TWICE, Reader, is_wanted, view};
@@ -81,7 +82,7 @@ impl Parts for File {
                     lines.push_str(&line(&view(listed.name, duplicate)));
                 }
                 Some(_) => {}
-                None => lines.push_str(&unreadable_line(listed.at_us)),
+                None => lines.push_str(&unreadable_line(listed.at)),
             }
         }
         Ok(Some(lines))
@@ -118,8 +119,8 @@ fn line(entry: &DuplicateEntry) -> String {
 }
 
 /// A line for an entry that cannot be parsed. The file must not hide that the entry exists.
-fn unreadable_line(at_us: u64) -> String {
-    let time = date_and_time(at_us);
+fn unreadable_line(at: StoreTime) -> String {
+    let time = date_and_time(at);
     let why = "This entry is damaged, or a newer version wrote it";
     let mut cells = vec![time.as_str(), "Unreadable", why];
     cells.resize(File::COLUMNS.len(), "");

@@ -17,6 +17,7 @@ use latchkey_api::keys::{Cause, KeyState, KeySummary};
 use latchkey_api::outages::{Outage, OutageList, OutageQuery, WaitingClient};
 use latchkey_api::statistics::{By, Sums, Whole};
 use latchkey_core::key::identity::Identity;
+use latchkey_core::time::StoreTime;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::try_join;
 
@@ -106,12 +107,12 @@ pub(super) async fn describe(
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
 
-        let after_us = latest_older_attempt_us(&outage, open.within(scope));
-        let own_attempts_us =
+        let after = latest_older_attempt(&outage, open.within(scope));
+        let own_attempts =
             keys.iter().filter(|key| is_own(key, &outage)).map(|key| key.attempt_at_us);
-        let attempts_us = Vec::from_iter(own_attempts_us.filter(|&at_us| at_us > after_us));
-        outage.keys_from_us = attempts_us.iter().min().copied();
-        outage.keys_until_us = attempts_us.iter().max().copied();
+        let attempts = Vec::from_iter(own_attempts.filter(|&at| at > after));
+        outage.keys_from_us = attempts.iter().min().copied();
+        outage.keys_until_us = attempts.iter().max().copied();
 
         let last_minute = retries_of(&outage, &last_minute_by_client);
         outage.is_limited = last_minute.over_budget > 0;
@@ -150,15 +151,15 @@ fn retries_of(outage: &Outage, recent: &[Whole]) -> Sums {
 /// A key has the time from before its write, and the statistics have the time of the store's
 /// answer. So the first keys of an outage can seem older than it, by up to [`STORE_TIMEOUT`].
 fn has_met(key: &KeySummary, outage: &Outage) -> bool {
-    let counted_by_s = key.changed_at_us / 1_000_000 + STORE_TIMEOUT.as_secs();
+    let counted_by_s = key.changed_at_us.unix_s() + STORE_TIMEOUT.as_secs();
     key.rule == outage.rule
-        && key.created_at_us / 1_000_000 < outage.to_s
+        && key.created_at_us.unix_s() < outage.to_s
         && counted_by_s >= outage.from_s
 }
 
 /// Whether `outage` has left `key` open. An older key that was only released meanwhile is not.
 fn is_left_by(key: &KeySummary, outage: &Outage) -> bool {
-    let is_recent = key.attempt_at_us / 1_000_000 + SLOW_S >= outage.from_s;
+    let is_recent = key.attempt_at_us.unix_s() + SLOW_S >= outage.from_s;
     is_own(key, outage) || (has_met(key, outage) && is_recent)
 }
 
@@ -170,15 +171,18 @@ fn is_own(key: &KeySummary, outage: &Outage) -> bool {
 ///
 /// The period of an outage's keys selects them for a release. So it reaches back for a slow attempt
 /// only as far as this time.
-fn latest_older_attempt_us<'a>(outage: &Outage, open: impl Iterator<Item = &'a KeySummary>) -> u64 {
+fn latest_older_attempt<'a>(
+    outage: &Outage,
+    open: impl Iterator<Item = &'a KeySummary>,
+) -> StoreTime {
     let older_stuck_keys = open.filter(|key| {
         key.stuck && key.rule == outage.rule && began_before(key, outage) && !is_own(key, outage)
     });
-    older_stuck_keys.map(|key| key.attempt_at_us).max().unwrap_or(0)
+    older_stuck_keys.map(|key| key.attempt_at_us).max().unwrap_or_default()
 }
 
 fn began_before(key: &KeySummary, outage: &Outage) -> bool {
-    key.attempt_at_us / 1_000_000 + STORE_TIMEOUT.as_secs() < outage.from_s
+    key.attempt_at_us.unix_s() + STORE_TIMEOUT.as_secs() < outage.from_s
 }
 
 /// Whether the last attempt of a `key` that has met `outage` belongs to that outage. An older key
@@ -186,12 +190,12 @@ fn began_before(key: &KeySummary, outage: &Outage) -> bool {
 /// stretch the outage's period over other incidents.
 fn has_failed_during(key: &KeySummary, outage: &Outage) -> bool {
     if !began_before(key, outage) {
-        return key.attempt_at_us / 1_000_000 < outage.to_s;
+        return key.attempt_at_us.unix_s() < outage.to_s;
     }
 
     // A slow attempt begins before the outage, and its end is its key's last change.
     let is_lost = key.cause == Some(Cause::GatewayLost.into());
-    !key.released && !is_lost && key.changed_at_us / 1_000_000 < outage.to_s
+    !key.released && !is_lost && key.changed_at_us.unix_s() < outage.to_s
 }
 
 /// Whether the key's last attempt got no response, a 429 or a 5xx. A declined payment also waits
@@ -226,7 +230,7 @@ async fn waiting_client(
     Ok(WaitingClient {
         client: client.to_owned(),
         keys: keys.len() as u64,
-        since_us: keys.last().map_or(0, |key| key.created_at_us),
+        since_us: keys.last().map_or(StoreTime(0), |key| key.created_at_us),
         is_retrying: has_retries && is_retried(admin, &keys).await?,
     })
 }
@@ -234,8 +238,7 @@ async fn waiting_client(
 /// Whether one of `keys` was retried recently. A rejected retry does not change its key, so a
 /// sample of the keys is also looked up in the list of conflicts.
 async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
-    let is_recent =
-        |at_us: u64| at_us / 1_000_000 + 60 * RECENT_MINUTES >= admin.statistics.now_s();
+    let is_recent = |at: StoreTime| at.unix_s() + 60 * RECENT_MINUTES >= admin.statistics.now_s();
     if keys.iter().any(|key| key.attempt > 1 && is_recent(key.changed_at_us)) {
         return Ok(true);
     }

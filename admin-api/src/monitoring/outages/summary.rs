@@ -1,10 +1,11 @@
 //! Writes the summary of an outage for operators: what has failed, what the retry budgets did, and
 //! which keys still wait for a retry or need a decision.
 
+use std::time::Duration;
+
 use latchkey_api::keys::KeySummary;
 use latchkey_api::outages::Outage;
 use latchkey_api::text::{count, many, span};
-use latchkey_core::time::MINUTE_US;
 
 /// `pace` is how many retries of the outage's keys ran in the last minute, or 0 if that is unknown.
 pub(super) fn sentences(outage: &Outage, pace: u64) -> Vec<String> {
@@ -60,7 +61,10 @@ fn waiting(outage: &Outage, pace: u64) -> Option<String> {
         String::new()
     } else if outage.is_limited && pace > 0 {
         let minutes = outage.waiting.div_ceil(pace);
-        format!(" At the pace that budgets allow, that takes {}.", span(minutes * MINUTE_US))
+        format!(
+            " At the pace that budgets allow, that takes {}.",
+            span(Duration::from_secs(minutes * 60))
+        )
     } else if outage.clients.iter().any(|client| client.is_retrying) {
         String::new()
     } else {
@@ -77,12 +81,12 @@ fn stuck(Outage { stuck, .. }: &Outage) -> Option<String> {
 
 /// Says how many of its `keys` the link of an `outage` does not select.
 pub(super) fn left_out(outage: &Outage, keys: &[&KeySummary]) -> Option<String> {
-    let Some((from_us, until_us)) = outage.keys_from_us.zip(outage.keys_until_us) else {
+    let Some((from, until)) = outage.keys_from_us.zip(outage.keys_until_us) else {
         let text = "The last attempts of its keys began outside its period. Look under Keys.";
         return (!keys.is_empty()).then(|| text.to_owned());
     };
 
-    let outside = keys.iter().filter(|key| !(from_us..=until_us).contains(&key.attempt_at_us));
+    let outside = keys.iter().filter(|key| !(from..=until).contains(&key.attempt_at_us));
     let outside = outside.count() as u64;
     (outside > 0).then(|| {
         format!(

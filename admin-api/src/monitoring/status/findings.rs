@@ -397,7 +397,7 @@ impl Facts {
             if error.run > 0
                 || (error.replays >= REPLAYS_MIN && !USUAL_STATUSES.contains(&error.status))
             {
-                let time = (error.first_at_us / 1_000_000).saturating_sub(HOUR_S)..u64::MAX;
+                let time = (error.first_at_us.unix_s()).saturating_sub(HOUR_S)..u64::MAX;
                 let are_few = self.evidence.are_few(&error.rule, &stored, &time);
                 let level = if are_few { Level::Note } else { Level::Act };
                 lines.push(of_rule(&error.rule, level, stored_error(error)));

@@ -244,7 +244,7 @@ async fn failing_addresses(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Failin
                 host: host_of(url),
                 is_lookup: admin.settings.webhooks.lookups.iter().any(|it| it.address() == url),
                 rules,
-                since_s: calls.first_failure_us / 1_000_000,
+                since_s: calls.first_failure_us.unix_s(),
                 failure: calls.failure,
             });
         }

@@ -6,6 +6,7 @@
 //! passed unguarded. [`NO_RULE`] stands for requests without a rule.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
 use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind, clock};
@@ -55,8 +56,11 @@ impl Facts {
         if let Some(last_s) = rules().filter_map(|rule| rule.sure_successes.last()).max() {
             let ago_s = Width::TenSeconds.start(self.evidence.now_s).saturating_sub(last_s);
             let last = if succeeded == 0 { "success" } else { "one" };
-            let ago =
-                if ago_s == 0 { "just now".to_owned() } else { span(ago_s * 1_000_000) + " ago" };
+            let ago = if ago_s == 0 {
+                "just now".to_owned()
+            } else {
+                span(Duration::from_secs(ago_s)) + " ago"
+            };
             text += &format!(", the last {last} {ago}");
         }
         if ran > succeeded {

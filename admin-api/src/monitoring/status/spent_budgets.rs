@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_api::overview::status::{Finding, FindingKind, clock};
 use latchkey_api::text::many;
-use latchkey_core::time::SECOND_US;
 use latchkey_state::StoreError;
 use latchkey_state::budgets::Raise;
 use latchkey_state::statistics::{Statistic, Width};
@@ -86,7 +85,7 @@ impl Facts {
             return of_rule(rule, level, line(FindingKind::SpentBudgets, text, PAGE, remedy));
         };
 
-        let until_s = raise.until_us / SECOND_US;
+        let until_s = raise.until_us.unix_s();
         let raised = format!("raised by {}/s until {}", raise.per_s, clock(until_s));
         if self.has_just_rejected(rule) {
             text += &format!(", although it is {raised}");

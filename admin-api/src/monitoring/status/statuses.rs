@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use latchkey_api::keys::KeySummary;
-use latchkey_core::time::{MINUTE_S, SECOND_US};
+use latchkey_core::time::MINUTE_S;
 use latchkey_core::transition::stored_error::can_qualify;
 use latchkey_state::statistics::{Statistic, Width};
 
@@ -52,7 +52,7 @@ pub(super) async fn stored(
 /// The 4xx of a `key` without a final result.
 pub(super) fn of_open_key(key: &KeySummary) -> Option<Refusals> {
     let status = key.last_status.filter(|status| is_4xx(*status))?;
-    let minute_s = Width::Minute.start(key.changed_at_us / SECOND_US);
+    let minute_s = Width::Minute.start(key.changed_at_us.unix_s());
     Some(Refusals { rule: key.rule.clone(), status, minute_s, requests: 1, is_stored: false })
 }
 

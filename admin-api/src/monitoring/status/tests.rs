@@ -4,6 +4,7 @@ use latchkey_api::gateways::GatewayRule;
 use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind};
 use latchkey_api::statistics::Sums;
+use latchkey_core::time::StoreTime;
 
 use super::*;
 
@@ -189,7 +190,12 @@ fn requests_that_an_open_loss_stops_are_no_outage_that_is_over() {
     let results = BTreeMap::from([("idempotency-state-unavailable".to_owned(), 10)]);
     let evidence = recent(vec![(600, Sums { state_failures: 10, results, ..Sums::default() })]);
     let outages = OutageList { outages: vec![Outage::default()], total: 1 };
-    let loss = StoreLoss { cause: String::new(), from_us: 0, until_us: 1, stops_by_default: true };
+    let loss = StoreLoss {
+        cause: String::new(),
+        from_us: StoreTime(0),
+        until_us: StoreTime(1),
+        stops_by_default: true,
+    };
     let status = Facts { evidence, outages, loss: Some(loss), ..calm() }.status();
     assert_eq!(status.findings[0].kind, FindingKind::DataLoss);
     assert_eq!(
@@ -202,7 +208,12 @@ fn requests_that_an_open_loss_stops_are_no_outage_that_is_over() {
 fn an_open_loss_that_keeps_stopping_requests_does_not_blame_the_network() {
     let failures = |at_s| span(at_s, Sums { state_failures: 10, ..Sums::default() });
     let evidence = recent([NOW_S - 40, NOW_S - 20, NOW_S].map(failures).into());
-    let loss = StoreLoss { cause: String::new(), from_us: 0, until_us: 1, stops_by_default: true };
+    let loss = StoreLoss {
+        cause: String::new(),
+        from_us: StoreTime(0),
+        until_us: StoreTime(1),
+        stops_by_default: true,
+    };
     let findings = Facts { evidence, loss: Some(loss), ..calm() }.status().findings;
     assert!(texts(findings)[1].starts_with("The loss or an outage keeps stopping requests"));
 }
@@ -241,8 +252,8 @@ fn a_stored_error_gets_a_line_unless_it_is_rare_or_a_usual_answer() {
             status,
             replays,
             run,
-            first_at_us: 0,
-            last_at_us: 0,
+            first_at_us: StoreTime(0),
+            last_at_us: StoreTime(0),
             rerun_at_us: None,
             can_rerun: true,
             needs_location: false,

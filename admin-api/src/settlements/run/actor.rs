@@ -19,7 +19,7 @@ pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) ->
 
     let StoredActor { name, address, request } = progress.actor.clone();
     let author =
-        Author { name: &name, proof: progress.proof.as_ref(), since_us: progress.started_at_us };
+        Author { name: &name, proof: progress.proof.as_ref(), since: progress.started_at_us };
     let actor = admin.access.author(&admin.driver, author).await?;
     // They must still be allowed to change keys in all namespaces of the settlement.
     let Some(mut actor) = actor.filter(|actor| actor.changes().covers(&progress.scope)) else {

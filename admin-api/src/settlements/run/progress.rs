@@ -9,7 +9,7 @@ use latchkey_api::problem::Code;
 use latchkey_api::settlements::{Settlement, SettlementState};
 use latchkey_core::time::StoreTime;
 use latchkey_settlements::{LineVerdict, Tally};
-use latchkey_state::collections::SETTLEMENT_KEPT_US;
+use latchkey_state::collections::SETTLEMENT_KEPT;
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name};
 use serde::{Deserialize, Serialize};
@@ -76,7 +76,7 @@ pub(crate) struct Progress {
     #[serde(default)]
     pub(crate) namespace: Option<String>,
     pub(crate) reason: String,
-    pub(crate) started_at_us: u64,
+    pub(crate) started_at_us: StoreTime,
     pub(crate) state: SettlementState,
     /// Why a server has stopped it.
     pub(crate) problem: Option<String>,
@@ -90,12 +90,12 @@ pub(crate) struct Progress {
     pub(crate) next: usize,
     /// How often a server has begun that part.
     pub(crate) tries: u32,
-    /// When a server first began that part, in µs.
-    pub(crate) begun_at_us: u64,
+    /// When a server first began that part.
+    pub(crate) begun_at_us: StoreTime,
     /// The id of the worker that has run it last. Empty until one has.
     pub(crate) runner: String,
-    /// From when other workers may take over, in µs.
-    pub(crate) lease_until_us: u64,
+    /// From when other workers may take over.
+    pub(crate) lease_until_us: StoreTime,
     /// Whether a server has begun to delete its parts. Nobody can continue it then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_being_deleted: bool,
@@ -119,7 +119,7 @@ impl Progress {
             scope: actor.changes(),
             namespace: None,
             reason: reason.to_owned(),
-            started_at_us: admin.driver.moment().now.0,
+            started_at_us: admin.driver.moment().now,
             state: SettlementState::Running,
             problem: None,
             changes: tally.left(),
@@ -127,9 +127,9 @@ impl Progress {
             parts,
             next: 0,
             tries: 0,
-            begun_at_us: 0,
+            begun_at_us: StoreTime(0),
             runner: String::new(),
-            lease_until_us: 0,
+            lease_until_us: StoreTime(0),
             is_being_deleted: false,
         }
     }
@@ -141,7 +141,7 @@ impl Progress {
     }
 
     pub(crate) fn expires_at(&self) -> StoreTime {
-        StoreTime(self.started_at_us).plus(SETTLEMENT_KEPT_US)
+        self.started_at_us.plus(SETTLEMENT_KEPT)
     }
 
     /// The settlement as the API returns it.

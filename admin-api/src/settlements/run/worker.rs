@@ -20,7 +20,7 @@ use latchkey_api::settlements::SettlementState;
 use latchkey_core::doubt::OtherKeys;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{CompletedBy, State};
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_settlements::LineVerdict;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, sleep};
@@ -35,7 +35,7 @@ use crate::keys::operations::{Grounds, Requester, Target, What, supplied};
 use crate::keys::{READ_AT_ONCE, operations};
 use crate::secrets::random::random_hex;
 
-const LEASE_US: u64 = 5 * SECOND_US;
+const LEASE: Duration = Duration::from_secs(5);
 
 /// Leaves the store to claims between two parts.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -117,16 +117,16 @@ async fn next_part(admin: &Arc<Admin>, worker_id: &str) -> ApiResult<bool> {
 /// Begins a run of the next part. Returns false if the settlement is not running, or another worker
 /// has its lease.
 fn take_lease(progress: &mut Progress, worker_id: &str, now: StoreTime) -> bool {
-    let is_free = progress.runner == worker_id || progress.lease_until_us <= now.0;
+    let is_free = progress.runner == worker_id || progress.lease_until_us <= now;
     if progress.state != SettlementState::Running || !is_free {
         return false;
     }
 
     worker_id.clone_into(&mut progress.runner);
-    progress.lease_until_us = now.plus(LEASE_US).0;
+    progress.lease_until_us = now.plus(LEASE);
     let is_first_try = progress.tries == 0;
     if is_first_try {
-        progress.begun_at_us = now.0;
+        progress.begun_at_us = now;
     }
     progress.tries += 1;
     true
@@ -350,5 +350,5 @@ async fn was_changed_before(admin: &Admin, taken: &Progress, step: &Step) -> boo
     };
     is_as_wanted
         && record.revision == step.seen.revision + 1
-        && record.changed_at.0 >= taken.begun_at_us
+        && record.changed_at >= taken.begun_at_us
 }

@@ -4,8 +4,9 @@ use latchkey_api::keys::{KeyDetail, KeyState};
 use latchkey_core::operation::{
     Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
 };
-use latchkey_core::questions::{AskedRules, PATIENCE_US};
+use latchkey_core::questions::{AskedRules, PATIENCE};
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::time::micros;
 use serde_json::json;
 
 use crate::tests::world::{LEASE_US, SECOND_US, World, claim, defaults, fail, identity};
@@ -71,7 +72,7 @@ async fn a_list_has_only_the_keys_that_are_asked_about_or_only_the_others() {
         assert_eq!((&list["total"], &list["keys"][0]["key"]), (&json!(1), &json!(name)));
         assert_eq!(list["groups"]["rules"][0]["keys"], 1);
     }
-    world.clock.advance(PATIENCE_US);
+    world.clock.advance(micros(PATIENCE));
     world.driver.ping().await.unwrap();
     assert_eq!(world.get("/keys?asking=true").await["total"], 0);
 }
@@ -91,7 +92,7 @@ async fn an_operator_can_decide_a_key_that_is_asked_about() {
 async fn a_key_becomes_stuck_in_time_even_if_no_server_asks() {
     let world = server_that_asks().await;
     end_unknown(&world, "a").await;
-    world.clock.advance(PATIENCE_US);
+    world.clock.advance(micros(PATIENCE));
     world.driver.ping().await.unwrap();
     let key = detail(&world, "a").await;
     assert!(key.summary.stuck && !key.summary.asking);

@@ -1,5 +1,7 @@
 //! Every way to decide a key checks its doubts first.
 
+use std::time::Duration;
+
 use latchkey_api::access::Role;
 use latchkey_core::label::history_name;
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Ticket};
@@ -195,7 +197,7 @@ async fn a_history_that_cannot_be_read_is_a_doubt_and_stops_no_payment() {
     let world = World::start().await;
     hold(&world, for_order("first")).await;
     let history = Name(history_name(&for_order("first").subject).unwrap());
-    let kept = Kept::Until(world.clock.now().plus(60 * SECOND_US));
+    let kept = Kept::Until(world.clock.now().plus(Duration::from_mins(1)));
     let damaged = || (Some(Text::Put("{".to_owned(), kept)), ());
     world.driver.side_data().update(Collection::Labels, history, |_, _| damaged()).await.unwrap();
     finish(&world, for_order("second"), 402).await;

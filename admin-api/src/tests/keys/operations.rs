@@ -2,7 +2,8 @@
 
 use latchkey_api::access::Role;
 use latchkey_core::operation::{FilterEvent, Reply};
-use latchkey_core::record::{OnAmbiguous, REST_US};
+use latchkey_core::record::{OnAmbiguous, REST};
+use latchkey_core::time::micros;
 use serde_json::{Value, json};
 
 use crate::auth::tokens::create;
@@ -266,7 +267,7 @@ async fn a_completed_key_can_be_deleted_and_a_held_one_cannot() {
         let body = json!({ "seen": world.seen(name).await, "reason": "a test" });
         let (new_status, result) = act(&world, name, "forget", &body).await;
         assert_eq!((new_status, &result["outcome"]), (status, &json!(outcome)), "{result}");
-        world.clock.advance(REST_US);
+        world.clock.advance(micros(REST));
     }
     let seen = json!({ "fence": 1, "revision": 1 });
     let (status, result) =

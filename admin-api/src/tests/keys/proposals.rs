@@ -1,10 +1,13 @@
 //! How proposals end without an approval, and what a late approval does.
 
+use std::time::Duration;
+
 use latchkey_api::access::Role;
 use latchkey_api::audit::{Action, Phase};
 use latchkey_api::keys::operations::{OperationOutcome, Proposal};
 use latchkey_core::operation::{FilterEvent, Reply};
-use latchkey_core::record::{OnAmbiguous, REST_US};
+use latchkey_core::record::{OnAmbiguous, REST};
+use latchkey_core::time::micros;
 use latchkey_state::{Collection, Name, Store as _};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -142,7 +145,7 @@ async fn a_proposal_for_a_running_or_completed_key_is_counted_listed_and_found()
         if action == "forget" {
             let ticket = claim.ticket(claimed);
             anna.filter("a", FilterEvent::Complete { ticket, outcome: outcome("a") }).await;
-            anna.clock.advance(REST_US + SECOND_US);
+            anna.clock.advance(micros(REST + Duration::from_secs(1)));
             anna.driver.ping().await.unwrap();
         }
         assert_eq!(change(&anna, action, body.clone()).await, "needs_approval");

@@ -1,7 +1,8 @@
 //! How often a key was replayed, and what its retries get.
 
 use latchkey_core::operation::{FilterEvent, Reply, Verdict};
-use latchkey_core::record::{OnAmbiguous, REST_US, Sealed};
+use latchkey_core::record::{OnAmbiguous, REST, Sealed};
+use latchkey_core::time::micros;
 use serde_json::{Value, json};
 
 use crate::tests::world::{SECOND_US, World, claim, identity, outcome};
@@ -68,7 +69,7 @@ async fn a_new_key_has_none_of_the_replays_of_a_deleted_one_although_they_are_wr
     let first = World::start().await;
     let second = first.restarted().await;
     pay(&first, 1).await;
-    pass(&first, REST_US).await;
+    pass(&first, micros(REST)).await;
     retry(&first, 2).await;
     retry(&second, 3).await;
 
@@ -108,7 +109,7 @@ async fn a_key_says_whether_its_retries_get_only_a_status() {
 
     let resolved = World::start().await;
     resolved.hold(KEY).await;
-    pass(&resolved, REST_US).await;
+    pass(&resolved, micros(REST)).await;
     let result = change(&resolved, "resolve", json!({ "status": 201 })).await;
     assert_eq!(shown(&resolved).await["response"]["is_status_only"], true, "{result}");
 }

@@ -2,9 +2,10 @@
 
 use latchkey_api::audit::{Action, Phase};
 use latchkey_api::keys::list::KeyPage;
-use latchkey_api::keys::retention::DAY_US;
+use latchkey_api::time::DAY;
 use latchkey_core::operation::{Fail, FailKind, FilterEvent};
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::time::micros;
 use serde_json::{Value, json};
 
 use crate::audit_expiries;
@@ -39,7 +40,7 @@ async fn a_list_warns_of_an_expiry_until_an_operator_keeps_the_key() {
         (entry.action, entry.keep_days, &*entry.actor),
         (Action::Keep.into(), Some(30), "anna")
     );
-    world.clock.advance(28 * DAY_US);
+    world.clock.advance(micros(28 * DAY));
     assert_eq!(warning(&world).await.unwrap(), "expires in 2 days");
 }
 

@@ -6,8 +6,9 @@ use latchkey_api::keys::rerun::RerunPreview;
 use latchkey_api::keys::stored_errors::ReplayedErrorList;
 use latchkey_core::label::KEYS_MAX;
 use latchkey_core::operation::{Claim, FilterEvent, Reply};
-use latchkey_core::record::{OnAmbiguous, Outcome, REST_US, Sealed};
+use latchkey_core::record::{OnAmbiguous, Outcome, REST, Sealed};
 use latchkey_core::seal::Lock;
+use latchkey_core::time::micros;
 use serde_json::{Value, json};
 
 use super::store_cost::Cost;
@@ -63,7 +64,7 @@ async fn preview(world: &World, errors: &Value) -> Value {
 }
 
 async fn send(world: &World, errors: &Value, keys: &Value) -> Value {
-    world.clock.advance(REST_US);
+    world.clock.advance(micros(REST));
     world.driver.ping().await.unwrap();
     let body = json!({ "errors": errors, "keys": keys, "reason": "bad deploy" });
     let response = world.post("/stored-errors/rerun", &body).await;

@@ -8,6 +8,7 @@ use latchkey_core::operation::{
     Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
 };
 use latchkey_core::record::{OnAmbiguous, Strangers};
+use latchkey_core::time::StoreTime;
 use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
@@ -111,7 +112,7 @@ async fn an_entry_names_its_request_and_a_repeated_claim_adds_none() {
 async fn a_repeated_claim_writes_the_entry_that_a_crashed_server_did_not_write() {
     let world = World::start().await;
     run_twice(&world, "a").await;
-    world.driver.bookkeeping().duplicates.trim(u64::MAX).await.unwrap();
+    world.driver.bookkeeping().duplicates.trim(StoreTime(u64::MAX)).await.unwrap();
     assert!(causes(&world).await.is_empty());
     let world = world.restarted().await;
     retry(&world, "a", OnAmbiguous::Reexecute).await;
@@ -131,7 +132,7 @@ async fn a_later_claim_writes_the_entry_of_a_claim_whose_reply_was_lost_and_no_s
             let reply = world.filter(name, FilterEvent::Claim(retry.clone())).await;
             let Reply::Claimed(claimed) = reply else { panic!("{reply:?}") };
             if is_entry_lost && execution == 2 {
-                world.driver.bookkeeping().duplicates.trim(u64::MAX).await.unwrap();
+                world.driver.bookkeeping().duplicates.trim(StoreTime(u64::MAX)).await.unwrap();
             }
             let failure = fail(&retry.ticket(claimed), FailKind::NeverSent);
             world.filter(name, FilterEvent::Fail(failure)).await;

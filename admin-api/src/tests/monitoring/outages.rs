@@ -171,7 +171,8 @@ async fn an_outage_leads_to_its_slow_attempts_but_not_to_a_lost_key_that_is_retr
     world.endpoint.flush(false).await.unwrap();
 
     let query = outages(&world).await.outages[0].keys_query().unwrap();
-    let period = format!("from_us={}&until_us={}", query.from_us.unwrap(), query.until_us.unwrap());
+    let period =
+        format!("from_us={}&until_us={}", query.from_us.unwrap().0, query.until_us.unwrap().0);
     assert_eq!(world.get(&format!("/keys?{period}")).await["total"], 12);
 }
 
@@ -192,7 +193,8 @@ async fn an_outage_leads_to_slow_attempts_that_wait_for_a_retry_but_not_past_an_
     world.endpoint.flush(false).await.unwrap();
 
     let query = outages(&world).await.outages[0].keys_query().unwrap();
-    let period = format!("from_us={}&until_us={}", query.from_us.unwrap(), query.until_us.unwrap());
+    let period =
+        format!("from_us={}&until_us={}", query.from_us.unwrap().0, query.until_us.unwrap().0);
     assert_eq!(world.get(&format!("/keys?{period}")).await["total"], 12);
     let summary = outages(&world).await.outages[0].summary.join(" ");
     assert!(summary.contains("leaves out 1 key"), "{summary}");

@@ -1,5 +1,7 @@
 //! Links to a client's report: their namespace, and how they end.
 
+use std::time::Duration;
+
 use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
 use latchkey_core::operation::FilterEvent;
@@ -41,7 +43,7 @@ async fn orders(world: &World, link: &Value) -> Vec<&'static str> {
 
 /// Stores a link as 0.3.0 did.
 async fn old_link(world: &World, secret: &str) -> Value {
-    let end = world.clock.now().plus(WEEK_US);
+    let end = world.clock.now().plus(Duration::from_micros(WEEK_US));
     let query = json!({ "client": "acme", "language": "python" });
     let text = json!({ "query": query, "scope": null, "expires_at_us": end.0 }).to_string();
     let name = Name(Sha256::digest(secret).into());
@@ -128,7 +130,7 @@ async fn a_link_of_the_last_release_can_be_revoked() {
 async fn a_link_ends_with_the_token_of_its_author() {
     let anna = two_namespaces().await;
     let expiring = share(&anna.for_visitor("vera", 60).await, Some("cards")).await.json();
-    assert_eq!(expiring["expires_at_us"], anna.clock.now().plus(60 * SECOND_US).0);
+    assert_eq!(expiring["expires_at_us"], anna.clock.now().plus(Duration::from_mins(1)).0);
     let revoked = share(&anna.for_visitor("lea", 3_600).await, Some("cards")).await.json();
     anna.revoke("lea").await;
     anna.for_visitor("lea", 3_600).await;

@@ -1,5 +1,7 @@
 //! When a server asks, and when an answer does not decide its key.
 
+use std::time::Duration;
+
 use latchkey_api::access::Role;
 use latchkey_api::questions::Answer;
 use latchkey_core::operation::{Fail, FailKind, FilterEvent, Timing};
@@ -40,7 +42,7 @@ async fn a_server_asks_only_about_held_keys_of_rules_that_ask() {
 async fn nobody_asks_while_a_gateway_listens() {
     let (world, mut asker, service) = start(says("not_done")).await;
     let ticket = world.claim("a", OnAmbiguous::Ask).await;
-    let timing = Timing::TimedOut { listens_us: 60 * SECOND_US };
+    let timing = Timing::TimedOut { listens: Duration::from_mins(1) };
     let timed_out = Fail { timing, status: None, ..fail(&ticket, FailKind::Ambiguous) };
     world.filter("a", FilterEvent::Fail(timed_out)).await;
     pass(&world, 59).await;

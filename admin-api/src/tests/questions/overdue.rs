@@ -1,10 +1,12 @@
 //! Keys that no answer has decided for a long time, addresses that fail, and an operator's wish for a question.
 
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use latchkey_api::access::Role;
 use latchkey_core::operation::{FailKind, FilterEvent};
-use latchkey_core::questions::PATIENCE_US;
+use latchkey_core::questions::PATIENCE;
 use latchkey_core::record::OnAmbiguous;
 use serde_json::{Value, json};
 
@@ -13,12 +15,12 @@ use super::{
     why_left_to_person,
 };
 use crate::tests::auth::namespaces::only;
-use crate::tests::world::{SECOND_US, World, claim, derived_key, fail, identity};
+use crate::tests::world::{World, claim, derived_key, fail, identity};
 
 /// Holds a key that stays for a day.
 async fn hold(world: &World, name: &str) {
     let mut claim = claim(name, OnAmbiguous::Ask, 1);
-    claim.terms.held_ttl_us = 86_400 * SECOND_US;
+    claim.terms.held_ttl = Duration::from_hours(24);
     hold_claim(world, claim).await;
 }
 
@@ -71,7 +73,7 @@ async fn overdue_keys_get_a_question_a_minute_after_all_others_and_the_youngest_
         hold(&world, name).await;
         pass(&world, 10).await;
     }
-    pass(&world, PATIENCE_US / SECOND_US).await;
+    pass(&world, PATIENCE.as_secs()).await;
     hold(&world, "new").await;
     ask(&mut asker).await;
     assert_eq!(service.questions.borrow()[0]["data"]["key"], derived_key("new"));
@@ -86,7 +88,7 @@ async fn overdue_keys_get_a_question_a_minute_after_all_others_and_the_youngest_
     let keys: Vec<_> = asked[1..].iter().map(|it| it["data"]["key"].as_str().unwrap()).collect();
     assert_eq!(keys, ["old", "oldest"].map(derived_key));
     let history = questions(&world, "old").await;
-    let pause_s = (history.next_at_us.unwrap() - history.answers[0].at_us) / SECOND_US;
+    let pause_s = history.next_at_us.unwrap().since(history.answers[0].at_us).as_secs();
     assert!((45..=60).contains(&pause_s), "{pause_s}");
 }
 

@@ -4,15 +4,16 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use latchkey_core::questions::pause_us;
+use latchkey_core::questions::pause as pause_of;
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::time::micros;
 use tokio::time::timeout;
 
 use super::{
     Service, another_server, answer_to, ask, begin_asking, finish_asking, hold, hold_claim,
     is_held, pass, questions, says, start,
 };
-use crate::questions::history::QUESTION_US;
+use crate::questions::history::QUESTION;
 use crate::tests::world::{SECOND_US, World, claim, derived_key};
 
 async fn hold_many(world: &World, count: usize) {
@@ -32,9 +33,9 @@ async fn pauses_grow_and_survive_restarts() {
         assert_eq!(service.count(), count as usize);
         let history = questions(&world, "a").await;
         assert_eq!((history.answers.len(), history.answers[0].count), (1, count));
-        let pause = history.next_at_us.unwrap() - history.answers[0].at_us;
-        assert!((pause_us(count) * 3 / 4..=pause_us(count)).contains(&pause), "{count}: {pause}");
-        pass(&world, pause_us(count) / SECOND_US).await;
+        let pause = history.next_at_us.unwrap().since(history.answers[0].at_us);
+        assert!((pause_of(count) * 3 / 4..=pause_of(count)).contains(&pause), "{count}: {pause:?}");
+        pass(&world, pause_of(count).as_secs()).await;
     }
 }
 
@@ -64,7 +65,7 @@ async fn another_server_asks_if_the_first_dies_during_a_question() {
     let mut second = world.plane.asker().unwrap();
     ask(&mut second).await;
     assert_eq!(service.count(), 1);
-    pass(&world, QUESTION_US / SECOND_US).await;
+    pass(&world, QUESTION.as_secs()).await;
     ask(&mut second).await;
     assert!(!is_held(&world, "a").await);
 }

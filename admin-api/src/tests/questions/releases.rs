@@ -1,5 +1,7 @@
 //! What operators and auditors see of the service's "not done".
 
+use std::time::Duration;
+
 use latchkey_core::label::{KEYS_MAX, history_name};
 use latchkey_core::operation::FilterEvent;
 use latchkey_core::record::{FinalKind, OnAmbiguous};
@@ -8,7 +10,7 @@ use latchkey_state::{Collection, Kept, Name};
 use serde_json::json;
 
 use super::{ask, hold, is_held, pass, questions, run, says, start, why_left_to_person};
-use crate::tests::world::{SECOND_US, claim, identity, outcome};
+use crate::tests::world::{claim, identity, outcome};
 
 #[tokio::test]
 async fn the_retry_after_not_done_is_listed_and_exported_and_raises_no_alarm() {
@@ -65,7 +67,7 @@ async fn the_audit_log_can_show_only_what_people_have_decided() {
 async fn the_service_is_asked_again_while_the_keys_with_the_label_cannot_be_read() {
     let (world, mut asker, _) = start(says("not_done")).await;
     let history = Name(history_name(&hold(&world, "a").await.subject).unwrap());
-    let kept = Kept::Until(world.clock.now().plus(60 * SECOND_US));
+    let kept = Kept::Until(world.clock.now().plus(Duration::from_mins(1)));
     let damaged = || (Some(Text::Put("{".to_owned(), kept)), ());
     world.driver.side_data().update(Collection::Labels, history, |_, _| damaged()).await.unwrap();
 

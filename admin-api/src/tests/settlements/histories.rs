@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use latchkey_core::key::identity::Identity;
@@ -85,7 +86,7 @@ impl Simulation {
             key.subject.rule = "wallets".to_owned();
         }
         // No key expires during a history.
-        key.terms.held_ttl_us = 86_400 * SECOND_US;
+        key.terms.held_ttl = Duration::from_hours(24);
         self.keys.push(key);
         self.attempt(self.keys.len() - 1).await;
     }

@@ -1,11 +1,13 @@
 //! Requests of any client and rule, and how they end.
 
+use std::time::Duration;
+
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Reply, Ticket, Timing};
 use latchkey_core::record::{FinalKind, OnAmbiguous};
 use serde_json::Value;
 
-use super::super::world::{SECOND_US, World, claim, fail, outcome};
+use super::super::world::{World, claim, fail, outcome};
 
 /// How an attempt ends for the gateway.
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +44,7 @@ fn report(ticket: Ticket, end: End) -> FilterEvent {
         }
         End::Lost => FilterEvent::Fail(lost),
         End::TimedOut => {
-            let timing = Timing::TimedOut { listens_us: 10 * SECOND_US };
+            let timing = Timing::TimedOut { listens: Duration::from_secs(10) };
             FilterEvent::Fail(Fail { status: None, timing, ..lost })
         }
     }

@@ -189,7 +189,7 @@ async fn only_a_token_with_the_secret_records_responses() {
     let line = json!({ "text": "", "verdict": "to_resolve", "detail": "", "step": step });
     let forged = format!("open {}", json!({ "separator": ",", "lines": [line] }));
     world.driver.side_data().delete(Collection::Settlements, name).await.unwrap();
-    let kept = Kept::Until(world.clock.now().plus(3_600 * SECOND_US));
+    let kept = Kept::Until(world.clock.now().plus(Duration::from_hours(1)));
     world.driver.side_data().add(Collection::Settlements, name, forged, kept).await.unwrap();
     assert_eq!(finish(&world).await["summary"], "1 failed.");
 

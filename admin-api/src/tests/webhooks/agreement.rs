@@ -1,6 +1,7 @@
 //! The overview, the status, its gauge and notifications give one answer to "must I act?".
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use latchkey_api::Named as _;
 use latchkey_api::overview::status::{FindingKind, Status};
@@ -19,6 +20,7 @@ use FindingKind::{
     DataLoss, Errors, Gateways, MissingAddress, Outage, Proposals, SpentBudgets, StoredErrors,
     StuckKeys, SuspectedDuplicates, UnansweredQuestions,
 };
+use latchkey_core::time::StoreTime;
 
 #[derive(Clone, Copy, Debug)]
 enum Situation {
@@ -123,14 +125,14 @@ impl Situation {
 
 async fn time_out(world: &World) {
     let ticket = world.claim("a", OnAmbiguous::Hold).await;
-    let timing = Timing::TimedOut { listens_us: 300 * SECOND_US };
+    let timing = Timing::TimedOut { listens: Duration::from_mins(5) };
     let timed_out = Fail { timing, status: None, ..fail(&ticket, FailKind::Ambiguous) };
     world.filter("a", FilterEvent::Fail(timed_out)).await;
 }
 
 async fn run_for_ten_minutes(world: &World) {
     let mut slow = claim("a", OnAmbiguous::Hold, 1);
-    slow.terms.lease_us = 3_600 * SECOND_US;
+    slow.terms.lease = Duration::from_hours(1);
     world.filter("a", FilterEvent::Claim(slow)).await;
     pass(world, 600).await;
 }
@@ -144,7 +146,12 @@ async fn contradict_operator(world: &World) {
 async fn lose_data(world: &World) {
     let now_us = world.driver.moment().now.0;
     let lost = world.driver.change_stamps(|stamp, _| {
-        stamp.loss = Some(Loss::new(stamp.id, Cause::Older, now_us - SECOND_US, now_us));
+        stamp.loss = Some(Loss::new(
+            stamp.id,
+            Cause::Older,
+            StoreTime(now_us - SECOND_US),
+            StoreTime(now_us),
+        ));
     });
     lost.await.unwrap();
 }

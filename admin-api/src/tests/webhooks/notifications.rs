@@ -1,9 +1,12 @@
 //! What people are told, and how often.
 
+use std::time::Duration;
+
 use latchkey_core::data_loss::{Cause, Loss};
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Reply};
-use latchkey_core::questions::{AskedRules, PATIENCE_US};
+use latchkey_core::questions::{AskedRules, PATIENCE};
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::time::{StoreTime, micros};
 use latchkey_state::tables::Table;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
@@ -58,7 +61,7 @@ impl Fleet {
 
     /// Runs `claim`, whose outcome then is unknown. A stuck key stays for 30 days.
     async fn end_unknown(&self, mut claim: Claim) {
-        claim.terms.held_ttl_us = 30 * DAY_US;
+        claim.terms.held_ttl = Duration::from_hours(720);
         let name = claim.subject.key.clone();
         let reply = self.world.filter(&name, FilterEvent::Claim(claim.clone())).await;
         let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
@@ -157,7 +160,7 @@ async fn a_key_is_announced_only_when_asking_has_ended() {
     let fleet = Fleet::asking_about(asked).await;
     fleet.end_unknown(claim("a", OnAmbiguous::Ask, 1)).await;
     assert!(fleet.messages_after(MINUTE_US, "stuck_keys").await.is_empty());
-    assert_eq!(fleet.messages_after(PATIENCE_US, "stuck_keys").await.len(), 1);
+    assert_eq!(fleet.messages_after(micros(PATIENCE), "stuck_keys").await.len(), 1);
 }
 
 #[tokio::test]
@@ -229,7 +232,12 @@ async fn lost_data_is_announced_once() {
     let driver = &fleet.world.driver;
     let now_us = driver.moment().now.0;
     let lost = driver.change_stamps(|stamp, _| {
-        stamp.loss = Some(Loss::new(stamp.id, Cause::Older, now_us - MINUTE_US, now_us));
+        stamp.loss = Some(Loss::new(
+            stamp.id,
+            Cause::Older,
+            StoreTime(now_us - MINUTE_US),
+            StoreTime(now_us),
+        ));
     });
     lost.await.unwrap();
     let message = fleet.messages_after(0, "data_loss").await.remove(0);

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::Open;
 use crate::keys::HeaderLine;
 use crate::keys::operations::{OperationOutcome, SeenKey};
+use crate::time::StoreTime;
 pub use action::Action;
 
 /// The header with the filter `subject`, if the query has `subject_in_header`.
@@ -37,7 +38,8 @@ pub struct AuditEntry {
     #[serde(default)]
     pub number: u64,
     /// When it was written, in µs since the Unix epoch.
-    pub at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub at_us: StoreTime,
     /// Whether the entry was written before or after the action.
     pub phase: Phase,
     /// For an outcome: the number of its intent.

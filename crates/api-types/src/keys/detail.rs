@@ -11,6 +11,7 @@ use super::summary::{KeyState, KeySummary};
 use crate::Open;
 use crate::questions::KeyQuestions;
 use crate::text::many;
+use crate::time::StoreTime;
 
 /// Introduces [`KeyDetail::missing_condition`].
 pub const MISSING_CONDITION: &str = "The response leads to another host, so it fits no condition. \
@@ -61,7 +62,8 @@ pub struct KeyDetail {
     pub replays: Option<u64>,
     /// When the last of those retries came, in µs since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_replayed_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub last_replayed_at_us: Option<StoreTime>,
     /// How many retries were rejected. For an order, this includes requests with other keys, as from a second
     /// tab. Other servers add theirs within seconds.
     #[serde(default)]
@@ -76,10 +78,12 @@ pub struct KeyDetail {
     /// When the service has answered the latest attempt, or else is assumed to stop working on it, in
     /// µs since the Unix epoch.
     #[serde(default)]
-    pub attempt_ended_by_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub attempt_ended_by_us: StoreTime,
     /// When the last rejected request came, in µs since the Unix epoch.
     #[serde(default)]
-    pub last_rejected_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub last_rejected_at_us: Option<StoreTime>,
     /// The stored response. None if there is no final result.
     pub response: Option<StoredResponse>,
     /// What speaks against each decision.
@@ -89,7 +93,8 @@ pub struct KeyDetail {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposal: Option<Proposal>,
     /// The store's time, in µs since the Unix epoch.
-    pub now_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub now_us: StoreTime,
 }
 
 /// An entry of a key's history.
@@ -97,7 +102,8 @@ pub struct KeyDetail {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Happening {
     /// When it happened, in µs since the Unix epoch.
-    pub at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub at_us: StoreTime,
     /// What happened.
     #[cfg_attr(feature = "openapi", schema(value_type = What))]
     pub what: Open<What>,

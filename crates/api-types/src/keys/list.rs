@@ -6,6 +6,7 @@ use super::requests::LeftOutByPath;
 use super::stuck_groups::StuckGroup;
 use super::summary::KeySummary;
 use crate::text::count;
+use crate::time::StoreTime;
 
 /// The maximum of keys on a page.
 pub const PAGE_MAX: usize = 10_000;
@@ -36,7 +37,8 @@ pub struct KeyPage {
     /// To see more keys that wait for a retry, ask for their `state`.
     pub more: bool,
     /// The store's time, in µs since the Unix epoch. Ages are counted from it.
-    pub now_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub now_us: StoreTime,
 }
 
 /// Numbers of keys, the largest first. Each group counts the keys that match all other filters.
@@ -101,7 +103,8 @@ pub struct FoundKeys {
     #[serde(default)]
     pub more: bool,
     /// The store's time, in µs since the Unix epoch.
-    pub now_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub now_us: StoreTime,
 }
 
 /// Finds the keys for several names at once: up to 200 texts and identities together.
@@ -133,7 +136,8 @@ pub struct FoundManyKeys {
     /// The keys of those `identities` that exist.
     pub keys: Vec<KeySummary>,
     /// The store's time, in µs since the Unix epoch.
-    pub now_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub now_us: StoreTime,
 }
 
 // === impl KeyPage ===

@@ -2,6 +2,7 @@
 //! key. The dashboard and the command line share these texts.
 
 use super::summary::KeySummary;
+use crate::time::StoreTime;
 
 /// The name of the upstream key for people. An unchanged service often does not record it.
 pub const UPSTREAM_KEY_LABEL: &str = "Key that your service got";
@@ -23,7 +24,7 @@ const GET_A_LABEL: &str = "This key has no label: its rule has none, or the requ
 
 impl KeySummary {
     /// Warns that a search for the last attempt is not enough. `time` writes a time for people.
-    pub fn earlier_attempt_warning(&self, time: impl Fn(u64) -> String) -> Option<String> {
+    pub fn earlier_attempt_warning(&self, time: impl Fn(StoreTime) -> String) -> Option<String> {
         self.earlier_unknown.then(|| {
             format!(
                 "An earlier attempt may have gone through, so search from {} on. The request ID \

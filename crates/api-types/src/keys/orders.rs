@@ -7,6 +7,7 @@ use super::operations::Selected;
 
 use super::headline::Headline;
 use crate::Open;
+use crate::time::StoreTime;
 
 /// The longest upstream key, in characters.
 pub const UPSTREAM_KEY_MAX: usize = 255;
@@ -18,7 +19,8 @@ pub struct OrderTry {
     /// Its place among the tries that the order still has, from 1.
     pub number: usize,
     /// When it began, in µs since the Unix epoch.
-    pub created_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub created_at_us: StoreTime,
     /// The `Idempotency-Key` that the service got.
     pub upstream_key: String,
     /// The `Idempotency-Fence` of its latest attempt, or a higher number.

@@ -6,6 +6,7 @@ use strum::{EnumIter, IntoStaticStr};
 use super::summary::{Cause, KeyState};
 use crate::Named as _;
 use crate::text::quoted;
+use crate::time::StoreTime;
 
 /// Which keys are listed, and in which order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,11 +70,13 @@ pub struct KeyQuery {
     /// Only keys whose last attempt began at this time or later, in µs since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
-    pub from_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", param(value_type = Option<u64>))]
+    pub from_us: Option<StoreTime>,
     /// Only keys whose last attempt began at this time or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
-    pub until_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", param(value_type = Option<u64>))]
+    pub until_us: Option<StoreTime>,
     /// Only keys with an earlier attempt that may have had an effect, or only the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_unknown: Option<bool>,
@@ -119,7 +122,7 @@ pub enum SortBy {
 impl KeyQuery {
     /// The filters that `latchkey keys list` and `release` share, as flags for a shell. Each flag
     /// follows a space. `time` writes a time as the commands read it, to the microsecond.
-    pub fn filter_flags(&self, time: impl Fn(u64) -> String) -> String {
+    pub fn filter_flags(&self, time: impl Fn(StoreTime) -> String) -> String {
         let flags = [
             ("state", self.state.map(|state| state.name().to_owned())),
             ("namespace", self.namespace.clone()),

@@ -8,6 +8,7 @@ use super::operations::Selected;
 use super::requests::{LeftOutByPath, RequestCount};
 use crate::Open;
 use crate::text::many;
+use crate::time::StoreTime;
 
 /// The most keys in one preview, and in one change.
 pub const RERUN_MAX: usize = 1_000;
@@ -49,10 +50,12 @@ pub struct StoredErrors {
     pub location: Option<String>,
     /// Only responses that were stored at this time or later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub from_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub from_us: Option<StoreTime>,
     /// Only responses that were stored at this time or earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub until_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub until_us: Option<StoreTime>,
     /// The `next` of the preview before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
@@ -101,9 +104,11 @@ pub struct RerunPreview {
     /// The keys that can run again, at most 1,000.
     pub keys: Vec<Selected>,
     /// When the first of their responses was stored.
-    pub first_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub first_at_us: Option<StoreTime>,
     /// When the last of their responses was stored.
-    pub last_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub last_at_us: Option<StoreTime>,
     /// The labels of up to five of these keys.
     pub labels: Vec<String>,
     /// The hosts and paths of all of these keys.
@@ -171,13 +176,13 @@ impl SkippedKeys {
 impl RerunPreview {
     /// What would happen. `time` writes a time for people.
     #[must_use]
-    pub fn sentences(&self, time: fn(u64) -> String) -> Vec<String> {
+    pub fn sentences(&self, time: fn(StoreTime) -> String) -> Vec<String> {
         let summary = match (self.first_at_us, self.last_at_us) {
-            (Some(first_at_us), Some(last_at_us)) => format!(
+            (Some(first_at), Some(last_at)) => format!(
                 "{} can run again, stored from {} to {}.",
                 many(self.keys.len() as u64, "key"),
-                time(first_at_us),
-                time(last_at_us)
+                time(first_at),
+                time(last_at)
             ),
             _ if self.next.is_some() => "No key in this part can run again.".to_owned(),
             _ => "No key can run again.".to_owned(),

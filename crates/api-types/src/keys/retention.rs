@@ -2,12 +2,14 @@
 //!
 //! After a key has expired, its next retry runs as a new request. So lists warn before that.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::operations::{SeenKey, Selected};
 use super::summary::KeySummary;
-pub use crate::time_units::DAY_US;
-use crate::time_units::{HOUR_US, MINUTE_US};
+use crate::time::DAY;
+use crate::time::{HOUR, MINUTE, StoreTime};
 
 /// The most days for which one request keeps a key. You can ask again later.
 pub const KEEP_DAYS_MAX: u32 = 90;
@@ -15,8 +17,8 @@ pub const KEEP_DAYS_MAX: u32 = 90;
 /// The days that the command line and the dashboard suggest.
 pub const KEEP_DAYS_DEFAULT: u32 = 30;
 
-/// Lists warn of a stuck key that expires within this time, in µs. Seven days cover a long weekend.
-pub const EXPIRY_WARNING_US: u64 = 7 * DAY_US;
+/// Lists warn of a stuck key that expires within this time. Seven days cover a long weekend.
+pub const EXPIRY_WARNING: Duration = Duration::from_hours(7 * 24);
 
 /// Keeps a stuck key longer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,40 +64,41 @@ pub struct ExpiredKey {
     /// The latest request's id in logs and traces. Empty if it has none.
     pub request_id: String,
     /// When the key was first used, in µs since the Unix epoch.
-    pub created_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub created_at_us: StoreTime,
 }
 
 impl KeySummary {
     /// A warning such as "expires in 2 days", if the key is stuck and expires within
-    /// [`EXPIRY_WARNING_US`] of `now_us`.
+    /// [`EXPIRY_WARNING`] of `now_us`.
     #[must_use]
-    pub fn expiry_warning(&self, now_us: u64) -> Option<String> {
+    pub fn expiry_warning(&self, now: StoreTime) -> Option<String> {
         if !self.stuck {
             return None;
         }
 
-        let left_us = self.expires_at_us.saturating_sub(now_us);
-        if left_us > EXPIRY_WARNING_US {
+        let left = self.expires_at_us.since(now);
+        if left > EXPIRY_WARNING {
             return None;
         }
-        if left_us < MINUTE_US {
+        if left < MINUTE {
             return Some("expires now".to_owned());
         }
-        Some(format!("expires in {}", rounded_down(left_us)))
+        Some(format!("expires in {}", rounded_down(left)))
     }
 }
 
 /// A duration in words, such as "2 days". It never promises more time than there is.
 #[must_use]
-pub fn rounded_down(duration_us: u64) -> String {
-    let (number, unit) = if duration_us >= 2 * DAY_US {
-        (duration_us / DAY_US, "day")
-    } else if duration_us >= 2 * HOUR_US {
-        (duration_us / HOUR_US, "hour")
-    } else if duration_us >= MINUTE_US {
-        (duration_us / MINUTE_US, "minute")
+pub fn rounded_down(duration: Duration) -> String {
+    let (number, unit) = if duration >= 2 * DAY {
+        (duration.as_secs() / DAY.as_secs(), "day")
+    } else if duration >= 2 * HOUR {
+        (duration.as_secs() / HOUR.as_secs(), "hour")
+    } else if duration >= MINUTE {
+        (duration.as_secs() / MINUTE.as_secs(), "minute")
     } else {
-        (duration_us / 1_000_000, "second")
+        (duration.as_secs(), "second")
     };
     if number == 1 { format!("1 {unit}") } else { format!("{number} {unit}s") }
 }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::StoreTime;
+
 /// The replays of one stored status under one rule. The numbers are approximate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -19,11 +21,14 @@ pub struct ReplayedError {
     #[serde(default)]
     pub run: u64,
     /// When the first replay came. Without replays, the same as `last_at_us`.
-    pub first_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub first_at_us: StoreTime,
     /// When a client last got this status.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
     /// When an operator let such keys run again, if no client has got the status since.
-    pub rerun_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub rerun_at_us: Option<StoreTime>,
     /// Whether keys with this status can run again.
     pub can_rerun: bool,
     /// Whether you have to name the `Location` for that.
@@ -38,9 +43,11 @@ pub struct StoredCount {
     /// How many keys.
     pub keys: u64,
     /// When the first of their responses was stored.
-    pub first_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub first_at_us: StoreTime,
     /// When the last of their responses was stored.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
 }
 
 /// One status under one rule, which was stored or replayed in the last day.

@@ -7,8 +7,8 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use latchkey_basics::time_units::{MINUTE_US, SECOND_US};
 use serde::{Deserialize, Serialize};
 
 use super::endpoint::{RequestLine, common_pattern, without_ids};
@@ -17,14 +17,15 @@ use super::requests::on_host;
 use super::summary::{Cause, KeyState, KeySummary};
 use crate::Open;
 use crate::text::{count, many, span};
+use crate::time::StoreTime;
 
 /// A pause ends a group if it is this many times as long as the usual gap between its keys. So a
 /// quiet service's incident stays in one piece, and a busy service's has sharp edges.
-const PAUSE_GAPS: u64 = 20;
+const PAUSE_GAPS: u32 = 20;
 /// A shorter pause never ends a group, because clients send in bursts.
-const PAUSE_MIN_US: u64 = 30 * SECOND_US;
+const PAUSE_MIN: Duration = Duration::from_secs(30);
 /// A longer pause always does.
-const PAUSE_MAX_US: u64 = 5 * MINUTE_US;
+const PAUSE_MAX: Duration = Duration::from_mins(5);
 
 /// Why keys with [`StuckGroup::earlier_unknown`] stand apart.
 pub const EARLIER_UNKNOWN: &str =
@@ -53,15 +54,18 @@ pub struct StuckGroup {
     /// Whether an attempt before the last one may have had an effect.
     pub earlier_unknown: bool,
     /// When the first of their last attempts began, in µs since the Unix epoch.
-    pub from_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub from_us: StoreTime,
     /// When the latest of them began.
-    pub until_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub until_us: StoreTime,
     /// How many keys the group has.
     pub keys: usize,
     /// How many of them cannot be released yet, because the service may still be working.
     pub must_wait: usize,
     /// When the last of these can be released, in µs since the Unix epoch. None if that is not known.
-    pub wait_until_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub wait_until_us: Option<StoreTime>,
 }
 
 /// What the keys of a group have in common, apart from their period.
@@ -103,9 +107,9 @@ pub fn stuck_groups<'a>(keys: impl IntoIterator<Item = &'a KeySummary>) -> Vec<S
     let mut groups = Vec::new();
     for mut keys in by_failure.into_values() {
         keys.sort_unstable_by_key(|key| key.attempt_at_us);
-        for period in split_at_pauses(&keys, PAUSE_MAX_US) {
-            let pause_us = usual_gap_us(period).saturating_mul(PAUSE_GAPS).max(PAUSE_MIN_US);
-            groups.extend(split_at_pauses(period, pause_us).filter_map(StuckGroup::of));
+        for period in split_at_pauses(&keys, PAUSE_MAX) {
+            let pause = usual_gap(period).saturating_mul(PAUSE_GAPS).max(PAUSE_MIN);
+            groups.extend(split_at_pauses(period, pause).filter_map(StuckGroup::of));
         }
     }
 
@@ -118,21 +122,21 @@ pub fn stuck_groups<'a>(keys: impl IntoIterator<Item = &'a KeySummary>) -> Vec<S
     groups
 }
 
-/// Splits sorted `keys` wherever no attempt has begun for longer than `pause_us`.
+/// Splits sorted `keys` wherever no attempt has begun for longer than `pause`.
 fn split_at_pauses<'a, 'key>(
     keys: &'a [&'key KeySummary],
-    pause_us: u64,
+    pause: Duration,
 ) -> impl Iterator<Item = &'a [&'key KeySummary]> {
-    keys.chunk_by(move |earlier, later| later.attempt_at_us - earlier.attempt_at_us <= pause_us)
+    keys.chunk_by(move |earlier, later| later.attempt_at_us.since(earlier.attempt_at_us) <= pause)
 }
 
 /// The lower quartile of the gaps between sorted `keys`. Unlike the median, it stays short if a few
 /// scattered older keys come before a small incident.
-fn usual_gap_us(keys: &[&KeySummary]) -> u64 {
+fn usual_gap(keys: &[&KeySummary]) -> Duration {
     let mut gaps: Vec<_> =
-        keys.windows(2).map(|pair| pair[1].attempt_at_us - pair[0].attempt_at_us).collect();
+        keys.windows(2).map(|pair| pair[1].attempt_at_us.since(pair[0].attempt_at_us)).collect();
     gaps.sort_unstable();
-    gaps.get(gaps.len() / 4).copied().unwrap_or(0)
+    gaps.get(gaps.len() / 4).copied().unwrap_or_default()
 }
 
 impl StuckGroup {
@@ -216,27 +220,27 @@ impl StuckGroup {
     }
 
     /// The period, such as `15:23 to 15:24`. `time` writes a time for people.
-    pub fn period(&self, time: impl Fn(u64) -> String) -> String {
+    pub fn period(&self, time: impl Fn(StoreTime) -> String) -> String {
         let from = time(self.from_us);
         let until = time(self.until_us);
         if from == until { from } else { format!("{from} to {until}") }
     }
 
     /// For example `POST /v1/messages, 500, 15:23 to 15:24, 128 keys`.
-    pub fn title(&self, time: impl Fn(u64) -> String) -> String {
+    pub fn title(&self, time: impl Fn(StoreTime) -> String) -> String {
         let keys = many(self.keys as u64, "key");
         format!("{}, {}, {}, {keys}", self.endpoint(), self.failure(), self.period(time))
     }
 
     /// How many keys cannot be released at `now_us`, in a sentence. `None` if all can.
     #[must_use]
-    pub fn waiting(&self, now_us: u64) -> Option<String> {
+    pub fn waiting(&self, now: StoreTime) -> Option<String> {
         if self.must_wait == 0 {
             return None;
         }
 
         let how_long = match self.wait_until_us {
-            Some(until_us) => format!(" for up to {}", span(until_us.saturating_sub(now_us))),
+            Some(until) => format!(" for up to {}", span(until.since(now))),
             None => String::new(),
         };
         Some(format!(

@@ -6,6 +6,7 @@ use strum::{EnumIter, IntoStaticStr};
 use super::headline::Headline;
 use super::proposed_change::ProposedChange;
 use crate::Open;
+use crate::time::StoreTime;
 
 /// The state of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
@@ -84,7 +85,8 @@ pub struct KeySummary {
     pub sent_keys: Vec<SentKey>,
     /// For a session whose request's end nobody has seen: when its next request can run, in µs since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub frees_itself_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub frees_itself_at_us: Option<StoreTime>,
     /// Method and path of the request. Empty if the rule does not store them.
     pub request: String,
     /// The request's host, in lower case and without a port. Empty if it was not stored.
@@ -139,7 +141,8 @@ pub struct KeySummary {
     /// The number of the latest attempt, from 1.
     pub attempt: u32,
     /// When the latest attempt began, in µs since the Unix epoch.
-    pub attempt_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub attempt_at_us: StoreTime,
     /// Whether an attempt before the latest one may have had an effect.
     #[serde(default)]
     pub earlier_unknown: bool,
@@ -152,24 +155,29 @@ pub struct KeySummary {
     /// The last status that the service returned. None if it has not returned any.
     pub last_status: Option<u16>,
     /// When the key was first used, in µs since the Unix epoch.
-    pub created_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub created_at_us: StoreTime,
     /// When the key last changed, in µs since the Unix epoch.
-    pub changed_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub changed_at_us: StoreTime,
     /// When the key expires, in µs since the Unix epoch. After that, a retry runs as a new request.
-    pub expires_at_us: u64,
-    /// If you resolve the key, retries get your result for at least this long, in µs.
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub expires_at_us: StoreTime,
+    /// If you resolve the key, retries get your result for at least this long.
     #[serde(default)]
     pub resolved_retention_us: u64,
-    /// The time left until the lease ends, in µs. None if no request is running.
+    /// The time left until the lease ends. None if no request is running.
     pub lease_left_us: Option<u64>,
     /// After a timeout: until when a gateway listens for the service's late answer, in µs since the
     /// Unix epoch. The service may still be working. None if no gateway listens.
     #[serde(default)]
-    pub listening_until_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub listening_until_us: Option<StoreTime>,
     /// Until when the service may still work on an attempt whose end nobody has seen, in µs since the Unix
     /// epoch. The doubt `still_working` ends then. None if there is no such attempt.
     #[serde(default)]
-    pub may_run_until_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub may_run_until_us: Option<StoreTime>,
     /// A number that increases with every claim. Send it with a change, in `seen`.
     pub fence: u64,
     /// A number that increases with every change of the key, except renewals. Send it with a

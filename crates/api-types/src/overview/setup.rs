@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::StoreTime;
+
 /// How often a server renews its entry, in seconds.
 pub const RENEWED_EVERY_S: u64 = 3;
 
@@ -10,7 +12,8 @@ pub const RENEWED_EVERY_S: u64 = 3;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Setup {
     /// The store's time.
-    pub now_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub now_us: StoreTime,
     /// The servers of the last minute.
     pub servers: Vec<ServerSetup>,
     /// The size of the store. 0 if it does not tell.
@@ -27,7 +30,8 @@ pub struct Setup {
     #[serde(default)]
     pub evicts_keys: bool,
     /// When `latchkey store backup` last succeeded.
-    pub backup_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub backup_at_us: Option<StoreTime>,
     /// Whether the last notification was delivered. Null if none has been sent.
     pub was_notified: Option<bool>,
     /// Whether somebody can sign in to this server, and release and resolve keys.
@@ -42,7 +46,8 @@ pub struct ServerSetup {
     /// Different for each start.
     pub id: String,
     /// When it last renewed this entry, which it does every three seconds.
-    pub seen_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub seen_at_us: StoreTime,
     /// Its address for gateways. Null with `only = "admin"`.
     pub listen: Option<String>,
     /// The scheme of its store's URL.
@@ -58,7 +63,8 @@ pub struct ServerSetup {
     /// Whether it has a `notify_url`.
     pub notifies: bool,
     /// When somebody last read its metrics.
-    pub scraped_at_us: Option<u64>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
+    pub scraped_at_us: Option<StoreTime>,
     /// Whether an Envoy has checked its health in the last 70 seconds.
     pub is_checked_by_envoy: bool,
     /// Equal for servers that accept the same gateways. Null without tokens.
@@ -78,7 +84,9 @@ pub struct SeenConfiguration {
     /// The SHA-256 of its text.
     pub hash: String,
     /// When its newest worker first called.
-    pub started_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub started_at_us: StoreTime,
     /// When one of its workers last called.
-    pub seen_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub seen_at_us: StoreTime,
 }

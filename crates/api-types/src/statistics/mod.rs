@@ -10,6 +10,7 @@ use strum::{EnumIter, IntoStaticStr};
 pub use latchkey_statistics::{Outcomes, Statistic, Sums};
 
 use crate::text::count;
+use crate::time::StoreTime;
 
 /// How far statistics reach back: 30 days.
 pub const HISTORY_MINUTES: u64 = 30 * 24 * 60;
@@ -180,7 +181,8 @@ pub struct KeyConflicts {
     #[serde(default)]
     pub duplicates: u64,
     /// When a request was last rejected, in µs since the Unix epoch.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
     /// The key's `conflicts` and `mismatches` in the time that the query names. The other numbers ignore that time.
     #[serde(default)]
     pub in_window: WindowRejections,
@@ -193,7 +195,8 @@ pub struct WindowRejections {
     /// How many requests were rejected.
     pub requests: u64,
     /// When the last of them was rejected, in µs since the Unix epoch.
-    pub last_at_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub last_at_us: StoreTime,
     /// Whether some of them may be outside that time. The server keeps only a few times for each key.
     pub is_upper_bound: bool,
 }
@@ -316,7 +319,8 @@ pub struct Statistics {
     /// Numbers since the store was created.
     pub ever: Ever,
     /// The store's time, in µs since the Unix epoch.
-    pub now_us: u64,
+    #[cfg_attr(feature = "openapi", schema(value_type = u64))]
+    pub now_us: StoreTime,
 }
 
 impl Statistics {

@@ -13,6 +13,7 @@
 mod tests;
 
 use std::fmt;
+use std::time::Duration;
 
 use crate::key::identity::framed_digest;
 use crate::time::StoreTime;
@@ -120,7 +121,7 @@ pub struct Denied {
     pub quota: u64,
     /// The time until the retry budget allows the next re-execution if it gets no other update, in
     /// µs. At most until its window ends.
-    pub after_us: u64,
+    pub after: Duration,
 }
 
 /// The counts for a tenth of a retry budget's window.
@@ -299,8 +300,8 @@ impl Account {
             .find(|ahead| limits.allows_retry(self.totals_at(current + ahead)))
             .unwrap_or(SLOTS);
         let allowed_at_us = (current + slots_to_wait).saturating_mul(limits.slot_us());
-        let after_us = allowed_at_us.saturating_sub(now.0);
-        Posted::Denied(Denied { quota: limits.quota(totals.firsts), after_us })
+        let after = StoreTime(allowed_at_us).since(now);
+        Posted::Denied(Denied { quota: limits.quota(totals.firsts), after })
     }
 
     /// Adds first executions and retries to the time slot with this number, which must be the

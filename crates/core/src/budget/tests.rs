@@ -1,10 +1,12 @@
 //! Compares a retry budget's sliding window with a plain list of all first executions and retries.
 
+use std::time::Duration;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::{Account, AccountId, Budget, Denied, Entry, Limits, Posted, Posting, SLOTS, Scope};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 
 const LIMITS: Limits = Limits { ratio_permille: 100, min_per_s: 1, window_s: 10 };
 const SECOND_US: u64 = 1_000_000;
@@ -50,9 +52,9 @@ fn one_retry_budget_update_counts_its_first_executions_before_it_takes_a_token()
 fn a_retry_budget_window_slides_by_tenths_of_its_length() {
     let mut account = Account::default();
     assert_eq!(granted(&mut account, LIMITS, 0), 10);
-    let denied = Denied { quota: 10, after_us: 10 * SECOND_US };
+    let denied = Denied { quota: 10, after: Duration::from_secs(10) };
     assert_eq!(withdraw(&mut account, LIMITS, 0), Posted::Denied(denied));
-    let denied = Denied { quota: 10, after_us: 1 };
+    let denied = Denied { quota: 10, after: Duration::from_micros(1) };
     assert_eq!(withdraw(&mut account, LIMITS, 10 * SECOND_US - 1), Posted::Denied(denied));
     assert_eq!(granted(&mut account, LIMITS, 10 * SECOND_US), 10);
 }
@@ -63,7 +65,7 @@ fn retry_tokens_return_one_by_one_as_the_window_slides() {
     for second in 0..10 {
         assert_eq!(withdraw(&mut account, LIMITS, second * SECOND_US), Posted::Done);
     }
-    let denied = Denied { quota: 10, after_us: SECOND_US / 2 };
+    let denied = Denied { quota: 10, after: Duration::from_micros(SECOND_US / 2) };
     assert_eq!(
         withdraw(&mut account, LIMITS, 9 * SECOND_US + SECOND_US / 2),
         Posted::Denied(denied)
@@ -74,7 +76,7 @@ fn retry_tokens_return_one_by_one_as_the_window_slides() {
 #[test]
 fn a_retry_budget_of_zero_tells_the_client_to_wait_for_a_whole_window() {
     let limits = Limits { ratio_permille: 0, min_per_s: 0, window_s: 2 };
-    let denied = Denied { quota: 0, after_us: 2 * SECOND_US };
+    let denied = Denied { quota: 0, after: Duration::from_secs(2) };
     assert_eq!(withdraw(&mut Account::default(), limits, 0), Posted::Denied(denied));
 }
 
@@ -181,14 +183,14 @@ proptest! {
                 Posted::Denied(denied) => {
                     prop_assert!(asks && retries + 1 > quota, "{retries} of {quota}");
                     prop_assert_eq!(denied.quota, quota);
-                    prop_assert!((1..=u64::from(limits.window_s) * SECOND_US).contains(&denied.after_us));
+                    prop_assert!((1..=u64::from(limits.window_s) * SECOND_US).contains(&micros(denied.after)));
                     let mut then = account.clone();
-                    let again = withdraw(&mut then, limits, now + denied.after_us);
-                    let whole = denied.after_us > (SLOTS - 1) * limits.slot_us();
+                    let again = withdraw(&mut then, limits, now + micros(denied.after));
+                    let whole = denied.after > Duration::from_micros((SLOTS - 1) * limits.slot_us());
                     prop_assert!(again == Posted::Done || whole, "told to come in vain");
-                    if denied.after_us > 1 {
+                    if denied.after > Duration::from_micros(1) {
                         let mut early = account.clone();
-                        let again = withdraw(&mut early, limits, now + denied.after_us - 1);
+                        let again = withdraw(&mut early, limits, now + micros(denied.after) - 1);
                         prop_assert!(again != Posted::Done, "could have come earlier");
                     }
                 }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::StoreStamp;
+use crate::time::StoreTime;
 
 /// How many namespaces a recorded data loss can name. A deployment has a few.
 const NAMESPACES_MAX: usize = 256;
@@ -21,9 +22,9 @@ pub struct Loss {
     /// How the loss was detected.
     pub cause: Cause,
     /// The start of the period of data loss. Earlier writes are intact.
-    pub from_us: u64,
+    pub from_us: StoreTime,
     /// The end of the period of data loss: when the loss was noticed.
-    pub until_us: u64,
+    pub until_us: StoreTime,
     /// The affected namespaces, if the data loss was reported only by gateways that are restricted
     /// to them. Such gateways must not be able to suspend requests in other namespaces.
     pub only: Option<BTreeSet<String>>,
@@ -57,12 +58,12 @@ pub enum Cause {
 impl Loss {
     /// An unacknowledged data loss that affects all namespaces.
     #[must_use]
-    pub const fn new(store: u64, cause: Cause, from_us: u64, until_us: u64) -> Self {
+    pub const fn new(store: u64, cause: Cause, from: StoreTime, until: StoreTime) -> Self {
         Self {
             store,
             cause,
-            from_us,
-            until_us,
+            from_us: from,
+            until_us: until,
             only: None,
             is_restored: false,
             acknowledged: false,
@@ -92,8 +93,8 @@ impl Loss {
     /// One loss that spans both. Store and cause are those of the loss that begins first.
     pub(super) fn merge(self, other: Self) -> Self {
         let earlier = if self.from_us < other.from_us { &self } else { &other };
-        let Self { store, cause, from_us, is_eviction, .. } = *earlier;
-        let until_us = self.until_us.max(other.until_us);
+        let Self { store, cause, from_us: from, is_eviction, .. } = *earlier;
+        let until = self.until_us.max(other.until_us);
         let stops_by_default = self.stops_by_default || other.stops_by_default;
 
         // `None` stands for all namespaces, so it wins.
@@ -103,7 +104,7 @@ impl Loss {
             }
             (None, _) | (_, None) => None,
         };
-        Self { only, is_eviction, stops_by_default, ..Self::new(store, cause, from_us, until_us) }
+        Self { only, is_eviction, stops_by_default, ..Self::new(store, cause, from, until) }
     }
 }
 
@@ -113,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_loss_in_the_old_format_stops_only_rules_that_ask_for_it_until_there_is_another() {
-        let new = Loss::new(1, Cause::Empty, 2, 3);
+        let new = Loss::new(1, Cause::Empty, StoreTime(2), StoreTime(3));
         let mut stored = serde_json::to_value(&new).unwrap();
         stored.as_object_mut().unwrap().remove("stops_by_default");
         let old: Loss = serde_json::from_value(stored).unwrap();

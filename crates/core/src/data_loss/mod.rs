@@ -15,6 +15,6 @@ mod verdict;
 pub use loss::{Cause, Loss};
 pub use moving::{Keys, MovePlan, MoveSide, only_adds_decision, plan_move};
 pub use restore::{joined, ran_twice, replaces};
-pub use stamp::{Evictions, INTERVAL_US, LARGE_JUMP_US, STEADY_US, SeenStamp, StoreStamp};
+pub use stamp::{Evictions, INTERVAL, LARGE_JUMP, STEADY, SeenStamp, StoreStamp};
 pub use trace::{Trace, suspect};
 pub use verdict::{Expected, Found, Verdict, judge};

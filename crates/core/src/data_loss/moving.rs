@@ -270,7 +270,8 @@ mod tests {
         assert_eq!(plan_move(&live, &copy), Some(RefillTarget));
 
         let mut with_loss = copy.clone();
-        with_loss.found.stamp.as_mut().unwrap().loss = Some(Loss::new(7, Cause::Older, 10, 30));
+        with_loss.found.stamp.as_mut().unwrap().loss =
+            Some(Loss::new(7, Cause::Older, StoreTime(10), StoreTime(30)));
         for used in [
             with_loss,
             MoveSide { keys: SomeOnlyHere, ..copy.clone() },

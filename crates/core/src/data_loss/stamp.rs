@@ -5,23 +5,24 @@
 //! straight to 12:00:09. Then the store has lost the writes after 12:00:01.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Cause, Loss};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 use crate::wire::state_v1;
 
-/// How often servers write the time into the store to detect data loss, in µs.
-pub const INTERVAL_US: u64 = 1_000_000;
+/// How often servers write the time into the store to detect data loss.
+pub const INTERVAL: Duration = Duration::from_secs(1);
 
 /// If the store's clock jumps by more than an hour, it may be wrong. Time synchronisation corrects
 /// far less.
-pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
+pub const LARGE_JUMP: Duration = Duration::from_hours(1);
 
 /// After the store's clock jumps by over an hour, servers trust it again once it has been steady
 /// for six hours. That gives operators time to correct it.
-pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
+pub const STEADY: Duration = Duration::from_hours(6);
 
 /// How many recent intervals between writes of the stamp are kept. Together they span more time
 /// than passes between an idle gateway's calls.
@@ -30,7 +31,7 @@ pub(super) const RECENT_GAPS: usize = 16;
 /// How many older, long intervals between writes of the stamp are kept, so that a gateway that was
 /// disconnected can still prove a data loss.
 pub(super) const LONG_GAPS: usize = 8;
-const LONG_GAP_US: u64 = 5 * INTERVAL_US;
+const LONG_GAP: Duration = INTERVAL.saturating_mul(5);
 
 /// What a server or a gateway remembers of a [`StoreStamp`] to detect data loss: its id and its
 /// time.
@@ -50,9 +51,9 @@ pub struct StoreStamp {
     /// The store's random id. A copy of the store has the same id.
     pub id: u64,
     /// When a server first wrote a stamp to the store.
-    pub born_us: u64,
+    pub born_us: StoreTime,
     /// When a server last wrote a stamp to the store. This value never decreases.
-    pub at_us: u64,
+    pub at_us: StoreTime,
     /// Intervals between consecutive writes of the stamp, as `(from, to)`, newest first. If a
     /// server or gateway saw a stamp with a time inside an interval, the store has lost that write.
     /// This proves data loss even after later writes.
@@ -68,11 +69,11 @@ pub struct StoreStamp {
     /// Admin tokens created before this time are distrusted, because the store may have lost their
     /// revocation. 0 if all are trusted.
     #[serde(default)]
-    pub doubts_tokens_before_us: u64,
+    pub doubts_tokens_before_us: StoreTime,
     /// The store's clock when the stamp was last written. Only set if the clock has gone back to
     /// before `at_us`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) clock_us: Option<u64>,
+    pub(super) clock_us: Option<StoreTime>,
     /// How much longer the store's clock must be steady after a large jump before servers trust it.
     /// A server that starts resumes this countdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -88,13 +89,13 @@ impl StoreStamp {
     pub const fn new(id: u64, now: StoreTime) -> Self {
         Self {
             id,
-            born_us: now.0,
-            at_us: now.0,
+            born_us: now,
+            at_us: now,
             gaps: Vec::new(),
             loss: None,
             incomplete: false,
             moved_to: None,
-            doubts_tokens_before_us: 0,
+            doubts_tokens_before_us: StoreTime(0),
             clock_us: None,
             clock_doubt_left_us: None,
             evictions: BTreeMap::new(),
@@ -104,30 +105,30 @@ impl StoreStamp {
     /// The part of the store's stamp that servers and gateways remember, to detect data loss later.
     #[must_use]
     pub const fn as_seen(&self) -> SeenStamp {
-        SeenStamp { store: self.id, born_us: self.born_us, at_us: self.at_us }
+        SeenStamp { store: self.id, born_us: self.born_us.0, at_us: self.at_us.0 }
     }
 
     /// When the store's stamp was last written, for display. `at_us` is unsuitable because it
     /// never decreases: after a clock jump to 2028 and back, it stays in 2028.
     #[must_use]
-    pub fn written_at_us(&self) -> u64 {
+    pub fn written_at(&self) -> StoreTime {
         self.clock_us.unwrap_or(self.at_us)
     }
 
-    /// For how long a server that starts at `now` distrusts the store's clock, in µs. The server
+    /// For how long a server that starts at `now` distrusts the store's clock. The server
     /// cannot distinguish a long downtime of all servers from a clock jump.
     #[must_use]
-    pub fn clock_doubt_at_start_us(&self, now: StoreTime) -> Option<u64> {
-        if now.0.abs_diff(self.written_at_us()) > LARGE_JUMP_US {
-            return Some(STEADY_US);
+    pub fn clock_doubt_at_start(&self, now: StoreTime) -> Option<Duration> {
+        if now.distance(self.written_at()) > LARGE_JUMP {
+            return Some(STEADY);
         }
-        self.clock_doubt_left_us.map(|left_us| left_us.min(STEADY_US))
+        self.clock_doubt_left_us.map(|left_us| Duration::from_micros(left_us).min(STEADY))
     }
 
     /// Whether it is time to write the stamp again, even if the clock has gone back.
     #[must_use]
-    pub const fn is_due(&self, now: StoreTime) -> bool {
-        now.0.abs_diff(self.at_us) >= INTERVAL_US
+    pub fn is_due(&self, now: StoreTime) -> bool {
+        now.distance(self.at_us) >= INTERVAL
     }
 
     /// Advances the store's stamp, and records the interval since the previous stamp to
@@ -135,15 +136,16 @@ impl StoreStamp {
     pub fn advance(&mut self, now: StoreTime) {
         // The stamp's time always rises, even if the clock has gone back, and passes the end of the
         // recorded loss.
-        let last = self.loss.as_ref().map_or(0, |loss| loss.until_us).max(self.at_us);
+        let last = self.loss.as_ref().map_or(0, |loss| loss.until_us.0).max(self.at_us.0);
         let next = now.0.max(last.saturating_add(1));
-        self.gaps.insert(0, (self.at_us, next));
-        self.at_us = next;
-        self.clock_us = (now.0 < next).then_some(now.0);
+        self.gaps.insert(0, (self.at_us.0, next));
+        self.at_us = StoreTime(next);
+        self.clock_us = (now.0 < next).then_some(now);
 
         // Keep all recent gaps, and of the older ones only a few long ones.
         let older = self.gaps.split_off(self.gaps.len().min(RECENT_GAPS));
-        let long = older.into_iter().filter(|(from, to)| to.saturating_sub(*from) > LONG_GAP_US);
+        let long =
+            older.into_iter().filter(|(from, to)| to.saturating_sub(*from) > micros(LONG_GAP));
         self.gaps.extend(long.take(LONG_GAPS));
     }
 
@@ -153,16 +155,21 @@ impl StoreStamp {
     pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
         if seen.store != self.id {
             let cause = if self.as_seen().began_after(seen) { Cause::Empty } else { Cause::Other };
-            return Some(Loss::new(seen.store, cause, seen.born_us, seen.at_us));
+            return Some(Loss::new(
+                seen.store,
+                cause,
+                StoreTime(seen.born_us),
+                StoreTime(seen.at_us),
+            ));
         }
-        if seen.at_us > self.at_us {
-            return Some(Loss::new(seen.store, Cause::Older, self.at_us, seen.at_us));
+        if seen.at_us > self.at_us.0 {
+            return Some(Loss::new(seen.store, Cause::Older, self.at_us, StoreTime(seen.at_us)));
         }
 
         // Servers may have written newer stamps since a rollback. Then `seen` lies inside a gap.
         let &(from_us, _) =
             self.gaps.iter().find(|(from, to)| *from < seen.at_us && seen.at_us < *to)?;
-        Some(Loss::new(seen.store, Cause::Older, from_us, seen.at_us))
+        Some(Loss::new(seen.store, Cause::Older, StoreTime(from_us), StoreTime(seen.at_us)))
     }
 
     /// The loss that `seen` proves, unless it is recorded already. With `only_namespace`, the loss
@@ -180,7 +187,7 @@ impl StoreStamp {
     #[must_use]
     pub fn is_old_copy<'a>(&self, seen: impl IntoIterator<Item = &'a SeenStamp>) -> bool {
         // A backup distrusts all tokens up to its last write. A server's next write is later.
-        let is_backup = self.doubts_tokens_before_us >= self.written_at_us();
+        let is_backup = self.doubts_tokens_before_us >= self.written_at();
         is_backup || seen.into_iter().any(|seen| self.unrecorded_loss(seen, None).is_some())
     }
 
@@ -203,7 +210,7 @@ impl StoreStamp {
         // `only` is set if a gateway that is restricted to some namespaces has reported the loss.
         if found.only.is_some() {
             // End such a loss at `now` at the latest. A time in the future would hide later losses.
-            found.until_us = found.until_us.min(now.0);
+            found.until_us = found.until_us.min(now);
         }
         if self.knows(&found) {
             return;
@@ -216,7 +223,7 @@ impl StoreStamp {
             self.born_us = found.from_us;
         }
 
-        found.until_us = found.until_us.max(now.0);
+        found.until_us = found.until_us.max(now);
         found.from_us = found.from_us.min(found.until_us);
         if let Some(open) = self.open_loss() {
             found = found.merge(open.clone());
@@ -254,7 +261,7 @@ impl StoreStamp {
             // then evicted keys since a reset. Keys of any age may be gone.
             let previous = std::mem::replace(known, *count);
             if previous != *count && *count > 0 {
-                let loss = Loss::new(self.id, Cause::Older, self.born_us, now.0.max(self.at_us));
+                let loss = Loss::new(self.id, Cause::Older, self.born_us, now.max(self.at_us));
                 self.record(Loss { is_eviction: true, ..loss }, now);
             }
         }
@@ -267,7 +274,7 @@ impl StoreStamp {
     pub fn record_unwitnessed(&mut self, found: Loss, now: StoreTime) {
         if found.only.is_none() && !self.knows(&found) {
             self.doubts_tokens_before_us =
-                self.doubts_tokens_before_us.max(found.until_us.min(now.0));
+                self.doubts_tokens_before_us.max(found.until_us.min(now));
         }
         self.record(found, now);
     }
@@ -287,31 +294,31 @@ impl StoreStamp {
 
     /// Shortens the recorded data loss to begin at `at_us`, because a backup from that time was
     /// restored.
-    pub fn restored(&mut self, at_us: u64) {
+    pub fn restored(&mut self, at: StoreTime) {
         if let Some(loss) = &mut self.loss
-            && (loss.from_us..loss.until_us).contains(&at_us)
+            && (loss.from_us..loss.until_us).contains(&at)
         {
             loss.cause = Cause::Older;
-            loss.from_us = at_us;
+            loss.from_us = at;
             loss.is_restored = true;
         }
     }
 
     /// Marks the data loss as acknowledged, unless it has grown beyond the `until_us` that the
     /// operator saw.
-    pub fn acknowledge(&mut self, until_us: u64) {
+    pub fn acknowledge(&mut self, until: StoreTime) {
         if let Some(loss) = &mut self.loss
-            && loss.until_us <= until_us
+            && loss.until_us <= until
         {
             loss.acknowledged = true;
         }
     }
 
     /// Trusts admin tokens again after a data loss, because an operator has confirmed those created
-    /// before `before_us`. Does nothing if newer tokens are distrusted too.
-    pub const fn confirm_tokens(&mut self, before_us: u64) {
-        if self.doubts_tokens_before_us <= before_us {
-            self.doubts_tokens_before_us = 0;
+    /// before this time. Does nothing if newer tokens are distrusted too.
+    pub fn confirm_tokens(&mut self, before: StoreTime) {
+        if self.doubts_tokens_before_us <= before {
+            self.doubts_tokens_before_us = StoreTime(0);
         }
     }
 

@@ -14,7 +14,7 @@ fn served(mut stamp: StoreStamp, seconds: std::ops::Range<u64>) -> StoreStamp {
 }
 
 fn found(stamp: &StoreStamp, seen: &StoreStamp) -> Option<(Cause, StoreTime)> {
-    stamp.lacks(&seen.as_seen()).map(|loss| (loss.cause, StoreTime(loss.from_us)))
+    stamp.lacks(&seen.as_seen()).map(|loss| (loss.cause, loss.from_us))
 }
 
 #[test]
@@ -41,12 +41,12 @@ fn emptied_rolled_back_and_replaced_stores_are_different_causes_of_data_loss() {
 #[test]
 fn an_acknowledgement_covers_only_the_data_loss_that_the_operator_saw() {
     let mut stamp = StoreStamp::new(1, second(10));
-    let loss = |until| Loss::new(1, Cause::Older, second(10).0, second(until).0);
+    let loss = |until| Loss::new(1, Cause::Older, second(10), second(until));
     stamp.record(loss(20), second(30));
     stamp.record(loss(35), second(40));
-    stamp.acknowledge(second(30).0);
+    stamp.acknowledge(second(30));
     assert_eq!(stamp.open_loss(), Some(&loss(40)));
-    stamp.acknowledge(second(40).0);
+    stamp.acknowledge(second(40));
     stamp.record(loss(25), second(50));
     assert_eq!(stamp.open_loss(), None, "a gateway that reports the same loss late");
     stamp.record(loss(45), second(50));
@@ -57,33 +57,37 @@ fn an_acknowledgement_covers_only_the_data_loss_that_the_operator_saw() {
 fn data_loss_reported_for_one_namespace_affects_no_other_and_hides_no_later_loss() {
     let mut stamp = StoreStamp::new(1, second(10));
     let only = Some(BTreeSet::from(["cards".to_owned()]));
-    stamp.record(Loss { only, ..Loss::new(1, Cause::Other, 0, u64::MAX) }, second(20));
+    stamp.record(
+        Loss { only, ..Loss::new(1, Cause::Other, StoreTime(0), StoreTime(u64::MAX)) },
+        second(20),
+    );
     let loss = stamp.open_loss().unwrap();
     assert!(loss.affects("cards") && !loss.affects("payroll"));
-    assert_eq!(loss.until_us, second(20).0);
-    stamp.record(Loss::new(1, Cause::Older, 0, second(15).0), second(21));
+    assert_eq!(loss.until_us, second(20));
+    stamp.record(Loss::new(1, Cause::Older, StoreTime(0), second(15)), second(21));
     assert!(stamp.open_loss().unwrap().affects("payroll"));
 }
 
 #[test]
 fn a_report_of_earlier_data_loss_extends_the_loss_period_unless_a_restored_backup_covers_it() {
     let mut stamp = StoreStamp::new(1, second(10));
-    let since = |from| Loss::new(1, Cause::Older, second(from).0, second(20).0);
+    let since = |from| Loss::new(1, Cause::Older, second(from), second(20));
     stamp.record(since(15), second(30));
     stamp.record(since(12), second(31));
-    assert_eq!(stamp.open_loss().unwrap().from_us, second(12).0);
-    stamp.restored(second(18).0);
+    assert_eq!(stamp.open_loss().unwrap().from_us, second(12));
+    stamp.restored(second(18));
     stamp.record(since(12), second(32));
-    assert_eq!(stamp.open_loss().unwrap().from_us, second(18).0);
+    assert_eq!(stamp.open_loss().unwrap().from_us, second(18));
 }
 
 #[test]
 fn confirming_older_admin_tokens_after_data_loss_leaves_newer_ones_distrusted() {
-    let mut stamp = StoreStamp { doubts_tokens_before_us: 9, ..StoreStamp::new(1, StoreTime(10)) };
-    stamp.confirm_tokens(5);
-    assert_eq!(stamp.doubts_tokens_before_us, 9);
-    stamp.confirm_tokens(9);
-    assert_eq!(stamp.doubts_tokens_before_us, 0);
+    let mut stamp =
+        StoreStamp { doubts_tokens_before_us: StoreTime(9), ..StoreStamp::new(1, StoreTime(10)) };
+    stamp.confirm_tokens(StoreTime(5));
+    assert_eq!(stamp.doubts_tokens_before_us, StoreTime(9));
+    stamp.confirm_tokens(StoreTime(9));
+    assert_eq!(stamp.doubts_tokens_before_us, StoreTime(0));
 }
 
 #[test]
@@ -108,7 +112,7 @@ fn only_a_new_eviction_is_a_data_loss_also_across_a_servers_restart() {
 fn a_backup_and_a_copy_without_the_last_write_are_old() {
     let copy = served(StoreStamp::new(1, second(10)), 11..21);
     let live = served(copy.clone(), 21..60);
-    let backup = StoreStamp { doubts_tokens_before_us: live.written_at_us(), ..live.clone() };
+    let backup = StoreStamp { doubts_tokens_before_us: live.written_at(), ..live.clone() };
 
     assert!(!live.is_old_copy([&copy.as_seen(), &live.as_seen()]));
     assert!(copy.is_old_copy([&copy.as_seen(), &live.as_seen()]));

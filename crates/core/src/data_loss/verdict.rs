@@ -120,8 +120,8 @@ mod tests {
         let with = |stamp| Found { stamp: Some(stamp), has_data: true };
         let marked = StoreStamp { moved_to: Some("there".into()), ..written(7, &[20]) };
         let moved = || Moved("there".into());
-        let loss = Some(Loss::new(7, Cause::Other, 1, 20));
-        let foreign_loss = Some(Loss::new(5, Cause::Other, 1, 20));
+        let loss = Some(Loss::new(7, Cause::Other, StoreTime(1), StoreTime(20)));
+        let foreign_loss = Some(Loss::new(5, Cause::Other, StoreTime(1), StoreTime(20)));
         let having_seen = |id| Some(Expected { id: 7, seen: Some(written(id, &[20]).as_seen()) });
         let columns = [None, Some(Expected { id: 7, seen: None }), having_seen(7), having_seen(8)];
         for (name, found, verdicts) in [

@@ -6,6 +6,8 @@
 //!
 //! A *release* lets the key's retry run, and a *resolve* records its result.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Case, Decision, Doubt, NamedBy, OtherKey, is_same_series, last_claim};
@@ -13,8 +15,8 @@ use crate::label::Standing;
 use crate::record::Record;
 use crate::time::StoreTime;
 
-/// How far a provider's clock may be behind the store's, in µs.
-const CLOCKS_DIFFER_US: u64 = 5_000_000;
+/// How far a provider's clock may be behind the store's.
+const CLOCKS_DIFFER: Duration = Duration::from_secs(5);
 
 /// A time that is not known exactly. A date without a zone covers more than a day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +85,7 @@ fn is_earlier_instalment(case: &Case<'_>, evidence: &Evidence, other: &OtherKey)
     let Some(line) = evidence.line_time else { return false };
 
     let first_claim = case.record.created_at;
-    let other_ended_by = other.at.plus(CLOCKS_DIFFER_US);
+    let other_ended_by = other.at.plus(CLOCKS_DIFFER);
     let is_line_later = line.latest >= first_claim && line.earliest > other_ended_by;
     if other_ended_by >= first_claim || !is_line_later {
         return false;
@@ -190,6 +192,6 @@ pub(super) fn too_old_to_resolve(record: &Record, evidence: &Evidence) -> Option
     // Use the earlier time: a record that was recreated after a data loss is newer than its
     // attempt's claim.
     let needed_at = record.created_at.min(last_claim(record));
-    let is_too_old = evidence_at.plus(CLOCKS_DIFFER_US) < needed_at;
+    let is_too_old = evidence_at.plus(CLOCKS_DIFFER) < needed_at;
     is_too_old.then_some(Doubt::EvidenceTooOld { evidence_at, needed_at })
 }

@@ -15,7 +15,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{KEYS_MAX, LabelledKey, MARGIN_US, Standing};
+use super::{KEYS_MAX, LabelledKey, MARGIN, Standing};
 use crate::key::identity::Identity;
 use crate::operation::Seen;
 use crate::record::Subject;
@@ -27,18 +27,18 @@ pub struct LabelHistory {
     /// Up to [`KEYS_MAX`] keys that have had this label, oldest first.
     pub keys: Vec<LabelledKey>,
     /// Set if the label has had more than [`KEYS_MAX`] keys: until when its list of keys must be
-    /// retained for the keys that did not fit, in µs.
+    /// retained for the keys that did not fit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub overflows_until_us: Option<u64>,
+    pub overflows_until_us: Option<StoreTime>,
     /// Whether all keys that did not fit into the label's list are unauthenticated ones, with
     /// `may_be_dropped`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overflows_by_strangers: bool,
     /// Set if the label's shared list of keys is full: since when every key that does not fit goes
-    /// to a per-client list, in µs. That excludes unauthenticated keys, and keys from older
+    /// to a per-client list. That excludes unauthenticated keys, and keys from older
     /// servers, which drop this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub clients_complete_from_us: Option<u64>,
+    pub clients_complete_from_us: Option<StoreTime>,
     /// If the list of one client's keys with this label is full: the latest successful key that did
     /// not fit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,7 +85,7 @@ impl LabelGroup {
         let lacks_other_clients = shared.overflows_until_us.is_some();
         // Once `clients_complete_from_us` has passed, each key of this client is in one of the two
         // lists.
-        let is_complete = shared.clients_complete_from_us.is_some_and(|from_us| from_us <= now.0);
+        let is_complete = shared.clients_complete_from_us.is_some_and(|from| from <= now);
 
         for key in own.keys.iter().chain(&own.latest_success) {
             if shared.update(key) == Update::NotListed {
@@ -161,11 +161,10 @@ impl LabelHistory {
 
         // Two kinds of keys are in no client's own list: those that an older server has left out,
         // and strangers' keys. So the clients' lists are complete only once these have expired.
-        let left_out_by_older_server = self.overflows_until_us.unwrap_or(0);
-        let complete_from_us =
-            self.clients_complete_from_us.get_or_insert(left_out_by_older_server);
-        if key.may_be_dropped && *complete_from_us < key.until_us {
-            *complete_from_us = key.until_us.saturating_add(MARGIN_US);
+        let left_out_by_older_server = self.overflows_until_us.unwrap_or(StoreTime(0));
+        let complete_from = self.clients_complete_from_us.get_or_insert(left_out_by_older_server);
+        if key.may_be_dropped && *complete_from < key.until_us {
+            *complete_from = key.until_us.plus(MARGIN);
         }
 
         let is_extended = self.extend_retention(key);
@@ -274,9 +273,9 @@ impl LabelHistory {
     /// Extends the retention of the label's list of keys to cover a key that did not fit. Returns
     /// whether the list has changed.
     fn extend_retention(&mut self, key: &LabelledKey) -> bool {
-        let is_too_short = self.overflows_until_us.is_none_or(|until_us| until_us < key.until_us);
+        let is_too_short = self.overflows_until_us.is_none_or(|until| until < key.until_us);
         if is_too_short {
-            self.overflows_until_us = Some(key.until_us.saturating_add(MARGIN_US));
+            self.overflows_until_us = Some(key.until_us.plus(MARGIN));
         }
         is_too_short
     }
@@ -314,6 +313,6 @@ impl LabelHistory {
     #[must_use]
     pub fn expires_at(&self) -> StoreTime {
         let ends = self.keys.iter().map(|key| key.until_us).chain(self.overflows_until_us);
-        StoreTime(ends.max().unwrap_or(0))
+        ends.max().unwrap_or(StoreTime(0))
     }
 }

@@ -12,11 +12,13 @@ pub mod second_success;
 pub use crate::record::key_standing::Standing;
 pub use history::{LabelGroup, LabelHistory};
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::key::identity::{Identity, framed_digest};
 use crate::record::{Record, Subject};
-use crate::time::DAY_US;
+use crate::time::StoreTime;
 use crate::transition::stored_error::{Obstacle, obstacle};
 
 /// The most keys in one stored list for a label. A label with more keys does not identify one
@@ -25,7 +27,7 @@ pub const KEYS_MAX: usize = 16;
 
 /// Extra retention in the index of keys by label, for a key without a result. A running key's
 /// outcome can become unknown some hours after its claim, and the update of the index may be lost.
-const MARGIN_US: u64 = DAY_US;
+const MARGIN: Duration = Duration::from_hours(24);
 
 impl Standing {
     /// Whether the key with this `record` has taken effect, judged before another key with its
@@ -88,15 +90,15 @@ pub struct LabelledKey {
     pub rule: String,
     /// Whether the key's request has taken effect.
     pub standing: Standing,
-    /// When the key entered its current state, such as running or succeeded, in µs.
-    pub at_us: u64,
+    /// When the key entered its current state, such as running or succeeded.
+    pub at_us: StoreTime,
     /// The record's fencing token. Together with `revision`, it shows which of two updates of a key
     /// is newer.
     pub fence: u64,
     /// The revision of the key's record.
     pub revision: u64,
-    /// Until when the list of keys with the same label must be retained for this key, in µs.
-    pub until_us: u64,
+    /// Until when the list of keys with the same label must be retained for this key.
+    pub until_us: StoreTime,
     /// Whether the key is [unauthenticated](crate::retention::strangers), so that evicting its
     /// record also removes it from the index of keys by label.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -135,10 +137,10 @@ impl LabelledKey {
         let standing = Standing::of(record);
         let until = match standing {
             Standing::Running => {
-                let held_until = record.changed_at.plus(record.terms.held_ttl_us);
-                held_until.max(record.expires_at()).plus(MARGIN_US)
+                let held_until = record.changed_at.plus(record.terms.held_ttl);
+                held_until.max(record.expires_at()).plus(MARGIN)
             }
-            Standing::Unknown => record.expires_at().plus(MARGIN_US),
+            Standing::Unknown => record.expires_at().plus(MARGIN),
             Standing::WaitsForRetry | Standing::Succeeded | Standing::Declined => {
                 record.expires_at()
             }
@@ -155,10 +157,10 @@ impl LabelledKey {
             client_aliases: client_aliases.cloned().collect(),
             rule: subject.rule.clone(),
             standing,
-            at_us: record.standing_since().0,
+            at_us: record.standing_since(),
             fence: record.latest_fence().0,
             revision: record.revision,
-            until_us: until.0,
+            until_us: until,
             may_be_dropped: record.may_be_dropped(),
             is_order: record.is_order(),
             request,

@@ -42,7 +42,7 @@ pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdic
         // A fencing token is also the timestamp of the claim that got it.
         let has_run_since = StoreTime(other.fence) > accepted_at;
         match other.standing {
-            Standing::Succeeded if StoreTime(other.at_us) > accepted_at => {
+            Standing::Succeeded if other.at_us > accepted_at => {
                 return OtherKeysVerdict::Hold;
             }
             Standing::Running | Standing::Unknown if has_run_since => {

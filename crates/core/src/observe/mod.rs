@@ -7,6 +7,8 @@
 
 mod transport;
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 pub use self::transport::{Exceeded, Transport, written_rules};
@@ -19,14 +21,14 @@ use crate::time::StoreTime;
 use crate::wire::state_v1::Observation;
 
 /// The longest time between two equal requests without a common key for which the second looks like
-/// a retry, in µs.
+/// a retry.
 ///
 /// Clients retry within seconds, and people order the same thing again after minutes.
-pub const ALIKE_US: u64 = 60_000_000;
+pub const ALIKE: Duration = Duration::from_mins(1);
 
-/// The tolerated skew between a gateway's clock and the store's, in µs. It includes the report's
+/// The tolerated skew between a gateway's clock and the store's. It includes the report's
 /// latency, and the time since the server's last contact with the store.
-const CLOCKS_DIFFER_US: u64 = 5_000_000;
+const CLOCKS_DIFFER: Duration = Duration::from_secs(5);
 
 /// Who produced a response in observe mode: the upstream, another filter, or Envoy itself.
 #[must_use]
@@ -54,11 +56,11 @@ pub fn is_resent(response: &UpstreamResponse<'_>) -> bool {
 }
 
 /// Why enforce mode might have got another result than this observe-mode `response`, which took
-/// `duration_us`. `None` if the result would have been the same.
+/// `duration`. `None` if the result would have been the same.
 #[must_use]
 pub fn cannot_tell(
     response: &UpstreamResponse<'_>,
-    duration_us: u64,
+    duration: Duration,
     rule: &Rule,
 ) -> Option<CannotTell> {
     if response.was_retried() {
@@ -73,20 +75,21 @@ pub fn cannot_tell(
         return Some(CannotTell::HungUp);
     }
     let has_timed_out = is_unanswered && matches!(response.status, Some(408 | 504));
-    (has_timed_out || duration_us > u64::from(timeout_ms) * 1_000).then_some(CannotTell::Timeout)
+    (has_timed_out || duration > Duration::from_millis(u64::from(timeout_ms)))
+        .then_some(CannotTell::Timeout)
 }
 
 impl ObservedRun {
     /// Converts an observed request's start and end to the store's clock. The gateway's report
-    /// arrived at `now`, and says that the request ended `ago_us` earlier.
+    /// arrived at `now`, and says that the request ended `ago` earlier.
     ///
     /// The gateway's timestamps are kept unless they are clearly wrong. Otherwise the varying
     /// latency of reports would make consecutive requests seem to overlap.
-    pub fn move_to_store_clock(&mut self, now: StoreTime, ago_us: u64) {
-        let estimate = now.0.saturating_sub(ago_us);
-        if estimate.abs_diff(self.ended_at.0) > CLOCKS_DIFFER_US {
-            self.began_at = StoreTime(estimate.saturating_sub(self.ended_at.since(self.began_at)));
-            self.ended_at = StoreTime(estimate);
+    pub fn move_to_store_clock(&mut self, now: StoreTime, ago: Duration) {
+        let estimate = now.minus(ago);
+        if estimate.distance(self.ended_at) > CLOCKS_DIFFER {
+            self.began_at = estimate.minus(self.ended_at.since(self.began_at));
+            self.ended_at = estimate;
         }
     }
 }
@@ -118,7 +121,7 @@ pub fn name_by_content(client: &Identity, fingerprint: &[u8; 32]) -> [u8; 32] {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentRequest {
     /// When the request ended.
-    pub at_us: u64,
+    pub at_us: StoreTime,
     /// The request's id in the gateway's log.
     pub request_id: String,
     /// The identity of the request's key, if it has one.
@@ -129,7 +132,6 @@ impl RecentRequest {
     /// Whether the two requests look like a request and its retry, although they share no key.
     #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
-        (self.key.is_none() || self.key != other.key)
-            && self.at_us.abs_diff(other.at_us) <= ALIKE_US
+        (self.key.is_none() || self.key != other.key) && self.at_us.distance(other.at_us) <= ALIKE
     }
 }

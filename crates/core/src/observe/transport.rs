@@ -4,12 +4,14 @@
 //! An export of 40 MiB passes while its rule observes. If the rule enforced, the gateway would hold
 //! the whole response, and Envoy would give up at 32 MiB.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::bounds::{EXECUTE_TIMEOUT_MAX_MS, REQUEST_BODY_MAX_BYTES, RESPONSE_BODY_MAX_BYTES};
 use crate::config::{Execute, PathRegex, Rule};
-use crate::time::SECOND_US;
+use crate::time::micros;
 use crate::wire::state_v1::Excess;
 
 const MIB: u64 = 1 << 20;
@@ -18,7 +20,7 @@ const MIB: u64 = 1 << 20;
 const CALL_BYTES_MAX: u64 = 32 * MIB;
 
 /// A response without a length counts as a stream if its pieces come over this much time.
-const STREAM_US: u64 = 2 * SECOND_US;
+const STREAM: Duration = Duration::from_secs(2);
 
 /// A longer rule is not reported, so no rule that fits is made of it.
 const WRITTEN_BYTES_MAX: usize = 4096;
@@ -32,8 +34,8 @@ pub struct Transport {
     pub has_stream_type: bool,
     has_length: bool,
     response_bytes: u64,
-    headers_us: u64,
-    end_us: u64,
+    headers: Duration,
+    end: Duration,
 }
 
 /// The largest values by which an endpoint's requests have exceeded their rule's limits. 0 or
@@ -74,16 +76,16 @@ impl Transport {
     }
 
     /// The response's headers have come, or the request has ended without them.
-    pub const fn note_headers(&mut self, at_us: u64, has_length: bool) {
-        self.headers_us = at_us;
-        self.end_us = at_us;
+    pub const fn note_headers(&mut self, at: Duration, has_length: bool) {
+        self.headers = at;
+        self.end = at;
         self.has_length = has_length;
     }
 
     /// A piece of the response's body has come.
-    pub const fn note_body(&mut self, at_us: u64, bytes: u64) {
+    pub const fn note_body(&mut self, at: Duration, bytes: u64) {
         self.response_bytes = self.response_bytes.saturating_add(bytes);
-        self.end_us = at_us;
+        self.end = at;
     }
 
     /// What is above the limits of `rule`, whose JSON is `written`. `None` if the request fits.
@@ -101,14 +103,13 @@ impl Transport {
             excess.response_bytes = above(self.response_bytes, stored_max);
         }
         // Attached mode lets a response flow if it has a stream's type, or is not stored.
-        let has_trickled =
-            !self.has_length && self.end_us.saturating_sub(self.headers_us) >= STREAM_US;
+        let has_trickled = !self.has_length && self.end.saturating_sub(self.headers) >= STREAM;
         excess.lacks_stream_type =
             has_trickled && !self.has_stream_type && rule.response_buffer_bytes() > 0;
         excess.is_stream = excess.lacks_stream_type;
         if let Execute::Detached { timeout_ms, .. } = rule.execute {
             excess.is_stream = self.has_stream_type || has_trickled;
-            excess.duration_ms = above(self.end_us / 1_000, timeout_ms);
+            excess.duration_ms = above(micros(self.end) / 1_000, timeout_ms);
             if self.response_bytes > CALL_BYTES_MAX {
                 excess.response_bytes = self.response_bytes;
                 excess.loses_response = true;
@@ -302,6 +303,7 @@ fn size(bytes: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
     use crate::config::Config;
 
@@ -314,8 +316,8 @@ mod tests {
 
     fn transport(request_mib: u64, response_mib: u64, headers_s: u64, end_s: u64) -> Transport {
         let mut transport = Transport::new(request_mib * MIB);
-        transport.note_headers(headers_s * SECOND_US, headers_s == end_s);
-        transport.note_body(end_s * SECOND_US, response_mib * MIB);
+        transport.note_headers(Duration::from_secs(headers_s), headers_s == end_s);
+        transport.note_body(Duration::from_secs(end_s), response_mib * MIB);
         transport
     }
 

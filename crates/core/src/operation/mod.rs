@@ -13,6 +13,8 @@ pub use detour::Detour;
 pub use operator::{OperatorEvent, OperatorReply, Seen};
 pub use reply::{Claimed, Reply, Verdict};
 
+use std::time::Duration;
+
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::key::identity::Identity;
@@ -104,8 +106,8 @@ pub struct Claim {
     pub previous: Vec<Subject>,
 
     // Sessions.
-    /// Under `one_at_a_time`: the time since the request arrived at its gateway, in µs.
-    pub age_us: u64,
+    /// Under `one_at_a_time`: the time since the request arrived at its gateway.
+    pub age: Duration,
 
     // Data loss.
     /// Whether the request must not run while the store has a data loss that no operator has
@@ -133,14 +135,14 @@ pub struct Claim {
 
 /// A claim that is older than this has been held up, as by an outage. A younger one cannot be told
 /// from a client's next request, because servers' clocks differ a little.
-const LATE_CLAIM_US: u64 = 20_000;
+const LATE_CLAIM: Duration = Duration::from_millis(20);
 
 impl Claim {
     /// Under `one_at_a_time`: whether another request of the session may have run and ended since
     /// this one reached its gateway.
     #[must_use]
-    pub const fn is_late(&self) -> bool {
-        self.waited || self.age_us > LATE_CLAIM_US
+    pub fn is_late(&self) -> bool {
+        self.waited || self.age > LATE_CLAIM
     }
 
     /// Whether a brief claim may lack the fingerprints of older settings. Without a key, the
@@ -258,8 +260,8 @@ pub struct Fail {
     pub kind: FailKind,
     /// The upstream's status, if it gave one.
     pub status: Option<u16>,
-    /// How long the next execution has to wait, in µs.
-    pub retry_after_us: u64,
+    /// How long the next execution has to wait.
+    pub retry_after: Duration,
     /// How operators identify the key.
     pub subject: Subject,
     /// Whether the execution reports a call that ended in time, a timeout, or the upstream's answer
@@ -270,14 +272,14 @@ pub struct Fail {
 impl Fail {
     /// The failure of a request that ran in observe mode, and so had no claim.
     #[must_use]
-    pub fn observed(kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Self {
+    pub fn observed(kind: FailKind, status: Option<u16>, retry_after: Duration) -> Self {
         Self {
             execution: ExecutionId::OBSERVED,
             fence: None,
             fingerprint: None,
             kind,
             status,
-            retry_after_us,
+            retry_after,
             subject: Subject::default(),
             timing: Timing::InTime,
         }
@@ -308,8 +310,8 @@ pub enum Timing {
     InTime,
     /// The execution has timed out, but the gateway still listens for the upstream's answer.
     TimedOut {
-        /// How much longer the gateway waits for a late answer, in µs.
-        listens_us: u64,
+        /// How much longer the gateway waits for a late answer.
+        listens: Duration,
     },
     /// The execution has timed out, and the gateway has hung up. It will report no late answer to
     /// the server.

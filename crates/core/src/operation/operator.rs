@@ -5,6 +5,8 @@
 //! gateway's work on one request. A *label* is the user's own name for an operation, such as an
 //! order number.
 
+use std::time::Duration;
+
 use crate::record::execution::{ExecutionId, Fence};
 use crate::record::final_kind::FinalKind;
 use crate::record::outcome::Sealed;
@@ -48,8 +50,8 @@ pub enum OperatorEvent {
     },
     /// Keeps a key without a result from expiring.
     Keep {
-        /// The key stays for at least this long from now, in µs.
-        for_us: u64,
+        /// The key stays for at least this long from now.
+        duration: Duration,
     },
     /// The service has promised that no attempt so far takes effect, so the next retry may run.
     /// Unlike after a release, the retry waits for a backoff, and needs a token from the rule's

@@ -4,6 +4,8 @@
 //! request. A granted claim is [`Claimed`]. A refused claim gets a [`Verdict`], which says what the
 //! client gets instead, such as a replay.
 
+use std::time::Duration;
+
 use super::{Detour, OperatorReply};
 use crate::budget::{Budget, Denied, Scope};
 use crate::fingerprint::Candidate;
@@ -32,10 +34,10 @@ pub enum Reply {
     /// The claim is neither granted nor refused. The gateway must change it as the value says, and
     /// send it again.
     ClaimAgain(Detour),
-    /// The lease is renewed. It lasts for `lease_left_us`, counted from when the renewal was sent.
+    /// The lease is renewed. It lasts for `lease_left`, counted from when the renewal was sent.
     Renewed {
-        /// The remaining lease, in µs.
-        lease_left_us: u64,
+        /// The remaining lease.
+        lease_left: Duration,
     },
     /// The store has recorded the completion or failure that the execution sent.
     Reported,
@@ -70,7 +72,7 @@ pub struct Claimed {
     /// and do not send it.
     pub repeated: bool,
     /// The remaining lease in µs, counted from when the claim was sent.
-    pub lease_left_us: u64,
+    pub lease_left: Duration,
     /// The record's request fingerprint, and the derived idempotency key that is sent upstream.
     pub candidate: Candidate,
     /// The rule's settings that apply to the key.
@@ -83,17 +85,17 @@ pub struct Claimed {
 pub enum Verdict<O = Sealed> {
     /// An execution is running.
     InProgress {
-        /// How long the execution has been running, in µs.
-        age_us: u64,
+        /// How long the execution has been running.
+        age: Duration,
         /// How long the execution's lease has left, in µs; 0 if it is lost.
-        lease_left_us: u64,
+        lease_left: Duration,
     },
     /// The key is completed with this outcome.
     Completed(O),
     /// The request may run, but not yet.
     RetryLater {
-        /// How long until the request may run, in µs.
-        after_us: u64,
+        /// How long until the request may run.
+        after: Duration,
     },
     /// The key is out of attempts.
     Exhausted {
@@ -151,10 +153,8 @@ impl<O> Verdict<O> {
     pub fn open<P>(self, open: impl FnOnce(O) -> Option<P>) -> Option<Verdict<P>> {
         Some(match self {
             Self::Completed(outcome) => Verdict::Completed(open(outcome)?),
-            Self::InProgress { age_us, lease_left_us } => {
-                Verdict::InProgress { age_us, lease_left_us }
-            }
-            Self::RetryLater { after_us } => Verdict::RetryLater { after_us },
+            Self::InProgress { age, lease_left } => Verdict::InProgress { age, lease_left },
+            Self::RetryLater { after } => Verdict::RetryLater { after },
             Self::Exhausted { last_status } => Verdict::Exhausted { last_status },
             Self::Held { last_status } => Verdict::Held { last_status },
             Self::Asking { last_status, has_open_call } => {

@@ -3,6 +3,8 @@
 //! A gateway's rule can say `on_ambiguous: ask` although the server has no URL for it. The server
 //! then answers as under `hold`: see [`Reply::hold_instead_of_asking`].
 
+use std::time::Duration;
+
 use crate::operation::{Reply, Verdict};
 use crate::record::{OnAmbiguous, Subject};
 
@@ -211,7 +213,7 @@ impl Reply {
             *verdict = if has_open_call {
                 // A gateway still waits for a late answer, so the key counts as running. `Asking`
                 // has neither an age nor a lease to pass on, so both are 0.
-                Verdict::InProgress { age_us: 0, lease_left_us: 0 }
+                Verdict::InProgress { age: Duration::ZERO, lease_left: Duration::ZERO }
             } else {
                 Verdict::Held { last_status }
             };

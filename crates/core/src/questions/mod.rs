@@ -13,6 +13,8 @@ mod asked_rules;
 
 pub use asked_rules::{AskedRule, AskedRuleError, AskedRules};
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::record::attempts::Attempt;
@@ -21,17 +23,17 @@ use crate::time::StoreTime;
 
 /// How long a server asks the service about one attempt's outcome before it notifies an operator,
 /// in µs.
-pub const PATIENCE_US: u64 = 30 * 60 * 1_000_000;
+pub const PATIENCE: Duration = Duration::from_mins(30);
 
-const FIRST_PAUSE_US: u64 = 1_000_000;
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest backoff when polling the service about an unknown outcome, so that clients have
 /// their result within a minute after the service is back.
-const LONGEST_PAUSE_US: u64 = 20_000_000;
+const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 
 /// The interval for polling the service about a key whose outcome is still unknown after
-/// `PATIENCE_US`.
-const OVERDUE_PAUSE_US: u64 = 60_000_000;
+/// `PATIENCE`.
+const OVERDUE_PAUSE: Duration = Duration::from_mins(1);
 
 /// Why the outcome of a key is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,31 +74,31 @@ impl UnknownOutcome {
     /// at it.
     #[must_use]
     pub fn is_overdue(&self, now: StoreTime) -> bool {
-        now >= self.ask_from.plus(PATIENCE_US)
+        now >= self.ask_from.plus(PATIENCE)
     }
 
     /// The pause before the service is polled again, if the outcome is unknown after `count` polls
-    /// at `now`, in µs.
+    /// at `now`.
     #[must_use]
-    pub fn pause_after_question_us(&self, count: u32, now: StoreTime) -> u64 {
-        if self.is_overdue(now) { OVERDUE_PAUSE_US } else { pause_us(count) }
+    pub fn pause_after_question(&self, count: u32, now: StoreTime) -> Duration {
+        if self.is_overdue(now) { OVERDUE_PAUSE } else { pause(count) }
     }
 }
 
 /// The backoff after `count` polls of the service have left an outcome unknown, in µs: 1 s, 2 s,
 /// 4 s, at most 20 s.
 #[must_use]
-pub fn pause_us(count: u32) -> u64 {
-    let factor = 2_u64.saturating_pow(count.saturating_sub(1));
-    FIRST_PAUSE_US.saturating_mul(factor).min(LONGEST_PAUSE_US)
+pub fn pause(count: u32) -> Duration {
+    let factor = 2_u32.saturating_pow(count.saturating_sub(1));
+    FIRST_PAUSE.saturating_mul(factor).min(LONGEST_PAUSE)
 }
 
 /// The pause before a retry after the service has reported `count` attempts in a row as not done,
 /// in µs: none, 1 s, 2 s, and at most 20 s. The number of such attempts is unlimited, so even a
 /// long outage needs no operator.
 #[must_use]
-pub fn pause_after_close_us(count: u32) -> u64 {
-    if count <= 1 { 0 } else { pause_us(count - 1) }
+pub fn pause_after_close(count: u32) -> Duration {
+    if count <= 1 { Duration::ZERO } else { pause(count - 1) }
 }
 
 impl Record {

@@ -6,11 +6,13 @@
 //! and its retries are blocked. A *label* is the user's name for an operation, such as an order
 //! number, which several keys can share.
 
+use std::time::Duration;
+
 use crate::record::{Fence, HISTORY_MAX};
 use crate::time::StoreTime;
 
-/// How long a service may go on working on a request after the last contact, in µs.
-pub const SERVICE_WORKS_US: u64 = 300_000_000;
+/// How long a service may go on working on a request after the last contact.
+pub const SERVICE_WORKS: Duration = Duration::from_mins(5);
 
 /// Whether one attempt has taken effect at the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -168,7 +170,7 @@ impl Attempt {
             return None;
         }
         let last_contact = self.listens_until().unwrap_or(self.at);
-        Some(last_contact.plus(SERVICE_WORKS_US))
+        Some(last_contact.plus(SERVICE_WORKS))
     }
 
     /// Whether the gateway's call may still be open, even after the service has reported the

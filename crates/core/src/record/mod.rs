@@ -45,6 +45,8 @@ pub use subject::{Subject, SubjectKind, mask};
 pub use terms::{OnAmbiguous, Terms};
 pub use trail::{HOPS_MAX, Hop, Trail};
 
+use std::time::Duration;
+
 use crate::fingerprint::Candidate;
 use crate::time::StoreTime;
 use attempts::Attempts;
@@ -53,7 +55,7 @@ use order::Try;
 
 /// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the
 /// key's next fencing token, which comes from the clock, is above the last one.
-pub const REST_US: u64 = 5_000_000;
+pub const REST: Duration = Duration::from_secs(5);
 
 /// Who completed a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -173,25 +175,25 @@ impl Record {
         match &self.state {
             State::InProgress { .. } if self.subject.is_session() => {
                 // The session includes its last µs, and a lease does not include its end.
-                Some(self.session_ends_at().plus(1))
+                Some(self.session_ends_at().plus(Duration::from_micros(1)))
             }
             State::InProgress { lease_until, .. } => {
-                Some((*lease_until).max(resumed_at.plus(self.terms.lease_us)))
+                Some((*lease_until).max(resumed_at.plus(self.terms.lease)))
             }
             State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => None,
         }
     }
 
-    /// How long the owner's lease has left at `now`, in µs. Outages do not extend it.
+    /// How long the owner's lease has left at `now`. Outages do not extend it.
     #[must_use]
-    pub fn lease_left_us(&self, now: StoreTime) -> u64 {
+    pub fn lease_left(&self, now: StoreTime) -> Duration {
         if let State::InProgress { lease_until, .. } = self.state
             && self.subject.is_session()
         {
             return lease_until.since(now);
         }
         // 0 stands for "no outage".
-        self.lease_until(StoreTime(0)).map_or(0, |until| until.since(now))
+        self.lease_until(StoreTime(0)).map_or(Duration::ZERO, |until| until.since(now))
     }
 
     /// Whether an unknown outcome blocks retries: the key is held, or its lease has expired under

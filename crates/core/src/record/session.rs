@@ -6,22 +6,24 @@
 //! is the time after a possible payment in which the session's next request is refused. *Guests*
 //! are customers who share one session value, and differ only in their other cookies.
 
-use super::attempts::SERVICE_WORKS_US;
+use std::time::Duration;
+
+use super::attempts::SERVICE_WORKS;
 pub use super::subject::{CookieDigest, SessionRequest};
 use super::{ExecutionId, Fence, Record, Sealed, State, Subject, SubjectKind};
 use crate::fingerprint::Candidate;
-use crate::time::{HOUR_US, MINUTE_US, StoreTime};
+use crate::time::StoreTime;
 
-/// How long a login session's record stays after its request has ended, in µs. Only requests that
+/// How long a login session's record stays after its request has ended. Only requests that
 /// already wait still need the response.
-pub const KEPT_US: u64 = 60_000_000;
+pub const KEPT: Duration = Duration::from_mins(1);
 
 /// A success within this time after an unseen end may be a second payment.
-const UNSEEN_KEPT_US: u64 = HOUR_US;
+const UNSEEN_KEPT: Duration = Duration::from_hours(1);
 
 /// A customer who has seen an error tries again soon. So a success until this long after the
 /// cooldown counts as a repeat of a request with an unknown outcome.
-const NEXT_TRY_US: u64 = 5 * MINUTE_US;
+const NEXT_TRY: Duration = Duration::from_mins(5);
 
 /// The response to an earlier request of a login session, kept for a double click that may still be
 /// waiting.
@@ -113,11 +115,11 @@ impl Ended {
     /// Until when the session remembers this request. After an unknown outcome, that includes the
     /// time in which the customer may try again.
     pub(crate) fn kept_until(&self) -> StoreTime {
-        let kept_us = if self.is_unseen() { UNSEEN_KEPT_US } else { KEPT_US };
-        let retention_ends_at = self.at.plus(kept_us);
+        let kept = if self.is_unseen() { UNSEEN_KEPT } else { KEPT };
+        let retention_ends_at = self.at.plus(kept);
 
-        let next_try_us = if self.unknown.is_some() { NEXT_TRY_US } else { 0 };
-        let next_try_ends_at = self.at.max(self.cooldown_until).plus(next_try_us);
+        let next_try = if self.unknown.is_some() { NEXT_TRY } else { Duration::ZERO };
+        let next_try_ends_at = self.at.max(self.cooldown_until).plus(next_try);
 
         retention_ends_at.max(next_try_ends_at)
     }
@@ -128,7 +130,7 @@ impl Subject {
     #[must_use]
     pub fn session_request(&self) -> &SessionRequest {
         static PLAIN: SessionRequest = SessionRequest {
-            cooldown_us: 0,
+            cooldown: Duration::ZERO,
             guest: Vec::new(),
             cookies: Vec::new(),
             set_cookies: Vec::new(),
@@ -144,7 +146,7 @@ impl Subject {
     /// Whether the request's rule has `cooldown_s`.
     #[must_use]
     pub fn has_cooldown(&self) -> bool {
-        self.session_request().cooldown_us > 0
+        self.session_request().cooldown > Duration::ZERO
     }
 }
 
@@ -159,12 +161,12 @@ impl Record {
     #[must_use]
     pub fn session_ends_at(&self) -> StoreTime {
         match self.state {
-            State::InProgress { lease_until, .. } => lease_until.plus(SERVICE_WORKS_US),
+            State::InProgress { lease_until, .. } => lease_until.plus(SERVICE_WORKS),
             // A request in observe mode has an unknown outcome. Under enforcement it would still
             // block the session.
-            State::Retryable { unknown: true, .. } => self.changed_at.plus(SERVICE_WORKS_US),
+            State::Retryable { unknown: true, .. } => self.changed_at.plus(SERVICE_WORKS),
             State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
-                self.changed_at.plus(KEPT_US.max(self.subject.session_request().cooldown_us))
+                self.changed_at.plus(KEPT.max(self.subject.session_request().cooldown))
             }
         }
     }
@@ -185,8 +187,8 @@ impl Record {
         if let State::InProgress { lease_until, .. } = self.state {
             // A lost gateway reports nothing, so only the state says that nobody saw this request's
             // end.
-            let cooldown_us = self.subject.session_request().cooldown_us;
-            end = lease_until.plus(UNSEEN_KEPT_US.max(cooldown_us.saturating_add(NEXT_TRY_US)));
+            let cooldown = self.subject.session_request().cooldown;
+            end = lease_until.plus(UNSEEN_KEPT.max(cooldown.saturating_add(NEXT_TRY)));
         }
         self.ended().iter().map(Ended::kept_until).fold(end, StoreTime::max)
     }

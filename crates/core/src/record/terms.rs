@@ -1,6 +1,8 @@
 //! The settings of a rule that are stored with each key, so that a server needs no configuration to
 //! decide.
 
+use std::time::Duration;
+
 use super::strangers::Strangers;
 
 /// The settings of a rule that are stored with each of its keys.
@@ -11,12 +13,12 @@ pub struct Terms {
     /// The limit on the key's executions that may have had an effect, at least 1. The record keeps the lowest value
     /// of all claims.
     pub attempts_max: u32,
-    /// How long a claim holds without renewal, in µs.
-    pub lease_us: u64,
-    /// How long a record is kept after its last transition, in µs.
-    pub ttl_us: u64,
-    /// How long a stuck or resolved record is kept, in µs. See [`crate::retention`].
-    pub held_ttl_us: u64,
+    /// How long a claim holds without renewal.
+    pub lease: Duration,
+    /// How long a record is kept after its last transition.
+    pub ttl: Duration,
+    /// How long a stuck or resolved record is kept. See [`crate::retention`].
+    pub held_ttl: Duration,
     /// The limits for unauthenticated requests. One authenticated claim sets this to `None` for good.
     pub strangers: Option<Strangers>,
     /// Whether the upstream gets the derived key. The first claim decides. `None` in older records.

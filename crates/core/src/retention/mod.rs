@@ -16,6 +16,8 @@
 
 pub mod strangers;
 
+use std::time::Duration;
+
 use crate::record::placeholder::Stored;
 use crate::record::{CompletedBy, Record, State};
 use crate::time::StoreTime;
@@ -45,23 +47,23 @@ impl Record {
         }
         // An unauthenticated request that did nothing expires early.
         if let Some(early) = self.refusal_expires_at() {
-            return early.min(self.changed_at.plus(self.terms.ttl_us));
+            return early.min(self.changed_at.plus(self.terms.ttl));
         }
 
-        let retention_us = if self.is_held_or_would_be() {
-            self.terms.held_ttl_us
+        let retention = if self.is_held_or_would_be() {
+            self.terms.held_ttl
         } else if self.has_used_all_attempts() {
-            self.resolved_retention_us()
+            self.resolved_retention()
         } else {
-            self.terms.ttl_us
+            self.terms.ttl
         };
-        self.retention_begins().plus(retention_us).max(self.kept_until)
+        self.retention_begins().plus(retention).max(self.kept_until)
     }
 
-    /// For how long retries get the result if an operator resolves the key, in µs.
+    /// For how long retries get the result if an operator resolves the key.
     #[must_use]
-    pub fn resolved_retention_us(&self) -> u64 {
-        self.terms.held_ttl_us.max(self.terms.ttl_us)
+    pub fn resolved_retention(&self) -> Duration {
+        self.terms.held_ttl.max(self.terms.ttl)
     }
 
     /// Whether the key's retention is over at `now`.
@@ -143,7 +145,7 @@ impl Record {
     pub(crate) fn protect_result(&mut self, by: CompletedBy) {
         let is_held = matches!(self.state, State::Held { .. });
         if by == CompletedBy::Operator || is_held || self.has_ended_last_attempt() {
-            self.terms.ttl_us = self.resolved_retention_us();
+            self.terms.ttl = self.resolved_retention();
         }
     }
 

@@ -10,10 +10,12 @@
 //!
 //! A success, and whatever an operator has decided or kept, is never a leftover.
 
+use std::time::Duration;
+
 use crate::http::classify::Meaning;
 use crate::http::classify::status::may_hide_success;
 use crate::operation::FailKind;
-use crate::record::{CompletedBy, FinalKind, REST_US, Record, Sealed, State, Strangers, Terms};
+use crate::record::{CompletedBy, FinalKind, REST, Record, Sealed, State, Strangers, Terms};
 use crate::time::StoreTime;
 
 /// The default of `stranger_keys_max`, which limits a rule's unauthenticated keys. With the longest
@@ -26,7 +28,7 @@ pub const KEYS_MAX_LIMIT: u32 = 100_000;
 
 /// How long an unauthenticated request that did nothing is kept: long enough for an operator who is
 /// testing a webhook.
-pub const REFUSED_KEPT_US: u64 = 10 * 60 * 1_000_000;
+pub const REFUSED_KEPT: Duration = Duration::from_mins(10);
 
 /// The key of an unauthenticated request that the service has not confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -204,15 +206,15 @@ impl Record {
             State::Completed { .. } if self.terms.strangers?.is_certain => self.changed_at,
             State::Completed { .. } | State::InProgress { .. } | State::Held { .. } => return None,
         };
-        Some(from.plus(REFUSED_KEPT_US))
+        Some(from.plus(REFUSED_KEPT))
     }
 
-    /// The earliest time at which an unconfirmed, unauthenticated key can be evicted: [`REST_US`]
+    /// The earliest time at which an unconfirmed, unauthenticated key can be evicted: [`REST`]
     /// after its last change, so that its fencing token never decreases, and once no gateway waits
     /// for a late response.
     #[must_use]
     pub fn droppable_from(&self) -> StoreTime {
-        let deletable_at = self.changed_at.plus(REST_US);
+        let deletable_at = self.changed_at.plus(REST);
         self.listening_at(deletable_at).unwrap_or(deletable_at)
     }
 

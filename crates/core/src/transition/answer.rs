@@ -41,7 +41,7 @@ impl Answer {
     pub(super) fn of_failure(fail: &Fail, env: &Env) -> Self {
         let mut fate = Fate::of_failure(fail.kind, fail.status);
         let call = match fail.timing {
-            Timing::TimedOut { listens_us } => Call::Open { until: env.now.plus(listens_us) },
+            Timing::TimedOut { listens } => Call::Open { until: env.now.plus(listens) },
             Timing::HungUp => Call::HungUp,
             // The gateway has waited beyond the timeout, and still got no response.
             Timing::Late if fate == Fate::MayRun && fail.status.is_none() => Call::HungUp,

@@ -7,7 +7,9 @@
 //!
 //! A *fingerprint* is a digest of the parts of a request that a retry must repeat.
 
-use super::{Env, lease_left_us};
+use std::time::Duration;
+
+use super::{Env, lease_left};
 use crate::operation::{Claim, Ticket};
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::{Record, State};
@@ -24,7 +26,7 @@ pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
     let may_run_twice = !record.holds_on_ambiguous();
     match &record.state {
         State::Retryable { unknown, released, .. } => may_run_twice || !unknown || *released,
-        State::InProgress { .. } => may_run_twice && lease_left_us(record, env) == 0,
+        State::InProgress { .. } => may_run_twice && lease_left(record, env) == Duration::ZERO,
         State::Completed { .. } | State::Held { .. } => false,
     }
 }

@@ -68,6 +68,8 @@ pub use other_keys::OtherKeysVerdict;
 pub use placeholder::apply_to_placeholder;
 pub use safeguard::Safeguard;
 
+use std::time::Duration;
+
 use crate::key::identity::Identity;
 use crate::operation::{Detour, Event, Fail, FilterEvent, Reply, Timing, Verdict};
 use crate::record::counter::{Counter, Counts};
@@ -223,8 +225,8 @@ fn standing_after_failure(record: &Record, fail: &Fail) -> Option<KeyStanding> {
 pub fn verdict(record: &Record, env: &Env) -> Verdict {
     match &record.state {
         State::InProgress { claimed_at, .. } => Verdict::InProgress {
-            age_us: env.now.since(*claimed_at),
-            lease_left_us: lease_left_us(record, env),
+            age: env.now.since(*claimed_at),
+            lease_left: lease_left(record, env),
         },
         State::Completed { outcome, .. } => match record.known_success() {
             // The service has said "done" after a failure was stored. That failure is no longer
@@ -235,7 +237,7 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
             Some(_) | None => Verdict::Completed(outcome.clone()),
         },
         State::Retryable { not_before, .. } => {
-            let retry_later = Verdict::RetryLater { after_us: not_before.since(env.now) };
+            let retry_later = Verdict::RetryLater { after: not_before.since(env.now) };
             verdict_of_open_call(record, env).unwrap_or(retry_later)
         }
         State::Held { last_status, .. } if record.is_being_asked_about(env.now, env.resumed_at) => {
@@ -252,8 +254,8 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
 fn verdict_of_open_call(record: &Record, env: &Env) -> Option<Verdict> {
     let until = record.open_call_until(env.now)?;
     // A fencing token is also the time of its claim.
-    let age_us = env.now.since(StoreTime(record.fence.0));
-    Some(Verdict::InProgress { age_us, lease_left_us: until.since(env.now) })
+    let age = env.now.since(StoreTime(record.fence.0));
+    Some(Verdict::InProgress { age, lease_left: until.since(env.now) })
 }
 
 /// The counter increments for the record's expiry, or `None` if it has not expired. An expired
@@ -268,15 +270,15 @@ pub fn expired(record: &Record, env: &Env) -> Option<Counts> {
     Some(counts)
 }
 
-/// The remaining lease as competing claims and operators see it, in µs. This includes the extension
+/// The remaining lease as competing claims and operators see it. This includes the extension
 /// after an outage of the store. 0 if the lease is lost or missing.
-fn lease_left_us(record: &Record, env: &Env) -> u64 {
+fn lease_left(record: &Record, env: &Env) -> Duration {
     let resumed_at = if env.is_enabled(Safeguard::OutageIsNotALostLease) {
         env.resumed_at
     } else {
         StoreTime(0)
     };
-    record.lease_until(resumed_at).map_or(0, |until| until.since(env.now))
+    record.lease_until(resumed_at).map_or(Duration::ZERO, |until| until.since(env.now))
 }
 
 // === impl Env ===

@@ -15,24 +15,26 @@
 //! key's order, or note that an older version has let the request pass in observe mode. A
 //! *stranger* is a sender without authentication.
 
+use std::time::Duration;
+
 use crate::bounds::EXECUTE_TIMEOUT_MAX_MS;
 use crate::key::identity::Identity;
 use crate::record::placeholder::{Placeholder, PlaceholderKind, Stored};
-use crate::record::{REST_US, State};
+use crate::record::{REST, State};
 use crate::time::StoreTime;
 
 /// The longest that an execution can take. A key's "moved to" pointer must outlast the key's
 /// record, whose retention begins when the execution ends.
-const EXECUTION_US: u64 = EXECUTE_TIMEOUT_MAX_MS as u64 * 1_000;
+const EXECUTION: Duration = Duration::from_millis(EXECUTE_TIMEOUT_MAX_MS as u64);
 
 /// How long unauthenticated claims rely on a key's "moved to" pointer in the store without
 /// refreshing it. So a server may delete a pointer that is unchanged for
-/// [`STRANGERS_PLACEHOLDER_REST_US`] and leads to no record: no claim is in flight.
-const UNAUTHENTICATED_MARGIN_US: u64 = 1_000_000;
+/// [`STRANGERS_PLACEHOLDER_REST`] and leads to no record: no claim is in flight.
+const UNAUTHENTICATED_MARGIN: Duration = Duration::from_secs(1);
 
 /// How long an unauthenticated key's "moved to" pointer must be unchanged before a server deletes
 /// it. Any claim that relies on the pointer times out sooner. See [`reserve_for_stranger`].
-pub const STRANGERS_PLACEHOLDER_REST_US: u64 = UNAUTHENTICATED_MARGIN_US + REST_US;
+pub const STRANGERS_PLACEHOLDER_REST: Duration = UNAUTHENTICATED_MARGIN.saturating_add(REST);
 
 /// One of the storage names that a key's record may have, and what is stored under that name.
 #[derive(Clone, Copy, Debug)]
@@ -66,10 +68,10 @@ pub enum Location {
 pub fn reserve(
     found: Option<&Stored>,
     location: Identity,
-    ttl_us: u64,
+    ttl: Duration,
     now: StoreTime,
 ) -> Option<Placeholder> {
-    let needed_until = now.plus(ttl_us).plus(EXECUTION_US);
+    let needed_until = now.plus(ttl).plus(EXECUTION);
     let kind = match found {
         None => PlaceholderKind::Moved(location),
         Some(Stored::Mark(pointer)) if pointer.until < needed_until => match pointer.kind {
@@ -82,7 +84,7 @@ pub fn reserve(
 
     // Let the pointer to the key's record expire later than needed, so that most retries need not
     // rewrite it.
-    Some(Placeholder { until: needed_until.plus(EXECUTION_US), kind })
+    Some(Placeholder { until: needed_until.plus(EXECUTION), kind })
 }
 
 /// [Reserves](reserve) a previous name in the store for an unauthenticated key, which may be
@@ -92,11 +94,11 @@ pub fn reserve(
 pub fn reserve_for_stranger(
     found: Option<&Stored>,
     location: Identity,
-    ttl_us: u64,
+    ttl: Duration,
     now: StoreTime,
 ) -> Option<Placeholder> {
-    let until = now.plus(ttl_us).plus(EXECUTION_US).plus(UNAUTHENTICATED_MARGIN_US);
-    reserve(found, location, ttl_us, now).map(|placeholder| Placeholder { until, ..placeholder })
+    let until = now.plus(ttl).plus(EXECUTION).plus(UNAUTHENTICATED_MARGIN);
+    reserve(found, location, ttl, now).map(|placeholder| Placeholder { until, ..placeholder })
 }
 
 /// Chooses the name in the store for a claim's record. `names` has the claim's own name first, and

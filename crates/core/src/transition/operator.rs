@@ -22,13 +22,15 @@
 //! `env.is_enabled` is always true in a server. Only tests turn a safeguard off, to show that it is
 //! needed.
 
-use super::{Env, Safeguard, Step, lease_left_us, session, stored_error};
+use std::time::Duration;
+
+use super::{Env, Safeguard, Step, lease_left, session, stored_error};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
-use crate::questions::pause_after_close_us;
+use crate::questions::pause_after_close;
 use crate::record::attempts::{ClearedBy, Fate};
 use crate::record::counter::Counter;
 use crate::record::{
-    CompletedBy, ExecutionId, Fence, FinalKind, OnAmbiguous, REST_US, Record, Sealed, State,
+    CompletedBy, ExecutionId, Fence, FinalKind, OnAmbiguous, REST, Record, Sealed, State,
 };
 use crate::time::StoreTime;
 
@@ -50,7 +52,7 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
             }
             forget(record, seen, env)
         }
-        OperatorEvent::Keep { for_us } => keep(record, seen, *for_us, env),
+        OperatorEvent::Keep { duration } => keep(record, seen, *duration, env),
         OperatorEvent::Close => close(record, seen, env),
         // Only an order can be reopened, and `order::apply` handles that before it gets here.
         OperatorEvent::Reopen { .. } => unchanged(record, OperatorReply::NotFound),
@@ -120,7 +122,7 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     match &record.state {
         State::Completed { .. } => return unchanged(record, OperatorReply::AlreadyCompleted),
         _ if !is_as_seen => return unchanged(record, OperatorReply::Changed),
-        State::InProgress { .. } if lease_left_us(&record, env) > 0 => {
+        State::InProgress { .. } if lease_left(&record, env) > Duration::ZERO => {
             return unchanged(record, OperatorReply::Live);
         }
         State::Retryable { .. } => return unchanged(record, OperatorReply::WrongState),
@@ -137,9 +139,9 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     // key.
     record.bind_to_request();
 
-    let not_before = match pause_after_close_us(record.closed) {
-        0 => StoreTime(0),
-        pause_us => env.now.plus(pause_us),
+    let not_before = match pause_after_close(record.closed) {
+        Duration::ZERO => StoreTime(0),
+        pause => env.now.plus(pause),
     };
     let retryable =
         State::Retryable { last_status: None, not_before, unknown: false, released: false };
@@ -268,7 +270,7 @@ fn forget(record: Record, seen: Seen, env: &Env) -> Step {
     // The key's next fencing token comes from a server's clock. The pause makes sure that it is
     // above the deleted record's, even if the servers' clocks differ.
     let is_at_rest =
-        env.now.since(record.changed_at) >= REST_US || !env.is_enabled(Safeguard::DeletedAtRest);
+        env.now.since(record.changed_at) >= REST || !env.is_enabled(Safeguard::DeletedAtRest);
     match &record.state {
         State::Completed { .. } | State::Retryable { .. } if !is_at_rest => {
             unchanged(record, OperatorReply::TooSoon)
@@ -284,7 +286,7 @@ fn forget(record: Record, seen: Seen, env: &Env) -> Step {
 
 /// Extends the retention of a key without a result. The record's revision stays, so that changes
 /// that operators have proposed or previewed remain valid.
-fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
+fn keep(mut record: Record, seen: Seen, duration: Duration, env: &Env) -> Step {
     if !record.unresolved() {
         return unchanged(record, OperatorReply::AlreadyCompleted);
     }
@@ -292,7 +294,7 @@ fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
         return unchanged(record, OperatorReply::Changed);
     }
 
-    let until = env.now.plus(for_us);
+    let until = env.now.plus(duration);
     if until <= record.kept_until {
         return unchanged(record, OperatorReply::Kept);
     }
@@ -302,7 +304,7 @@ fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
 
 /// Whether a gateway still runs the request. A session stays in progress after that, for its lock.
 fn is_live(record: &Record, env: &Env) -> bool {
-    lease_left_us(record, env) > 0 && session::Entry::of_unseen_end(record, env).is_none()
+    lease_left(record, env) > Duration::ZERO && session::Entry::of_unseen_end(record, env).is_none()
 }
 
 /// Whether the record is still what the operator saw.

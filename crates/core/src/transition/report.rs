@@ -26,11 +26,11 @@ use crate::time::StoreTime;
 /// The execution is still running, and extends its lease.
 pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step {
     let Some(mut record) = record else {
-        let lease_left_us = ticket.terms.lease_us;
-        let lease_until = env.now.plus(lease_left_us);
+        let lease_left = ticket.terms.lease;
+        let lease_until = env.now.plus(lease_left);
         let state = State::InProgress { claimed_at: env.now, lease_until };
         let record = restored(ticket, state, env);
-        return Step::changed(Some(record), Reply::Renewed { lease_left_us })
+        return Step::changed(Some(record), Reply::Renewed { lease_left })
             .counting(Counter::Restored);
     };
 
@@ -39,8 +39,8 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
         return fenced(record, Some(fingerprint), env);
     }
 
-    let lease_left_us = record.terms.lease_us;
-    let renewed_until = env.now.plus(lease_left_us);
+    let lease_left = record.terms.lease;
+    let renewed_until = env.now.plus(lease_left);
     match &mut record.state {
         State::InProgress { lease_until, .. } => *lease_until = renewed_until,
         // The key was held because this gateway seemed lost, but it is back.
@@ -57,7 +57,7 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
             return fenced(record, Some(fingerprint), env);
         }
     }
-    Step::changed(Some(record), Reply::Renewed { lease_left_us })
+    Step::changed(Some(record), Reply::Renewed { lease_left })
 }
 
 /// Applies an execution's final `outcome`. It becomes the key's result, or is only noted on its
@@ -324,7 +324,7 @@ fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
         return Step::changed(Some(record), Reply::Reported).counting(Counter::Holds);
     }
 
-    let not_before = env.now.plus(fail.retry_after_us);
+    let not_before = env.now.plus(fail.retry_after);
     record.enter(State::Retryable { last_status, not_before, unknown, released: false }, env);
     Step::changed(Some(record), Reply::Reported)
 }

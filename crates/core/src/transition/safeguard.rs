@@ -80,7 +80,7 @@ pub enum Safeguard {
     /// If retries are blocked only because a lease expired, its execution can still renew it or
     /// report an outcome.
     OwnerReturns,
-    /// A record can be deleted only `REST_US` after its last change, so that the key's next fencing
+    /// A record can be deleted only `REST` after its last change, so that the key's next fencing
     /// token, which comes from the clock, is higher.
     DeletedAtRest,
     /// A server replies without a write only if the store has just returned the record.

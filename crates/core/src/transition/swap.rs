@@ -50,10 +50,10 @@ pub fn grant_lease(reply: &mut Reply, written: &Record, env: &Env) {
     {
         return;
     }
-    let left = written.lease_left_us(env.now);
+    let left = written.lease_left(env.now);
     match reply {
-        Reply::Claimed(claimed) => claimed.lease_left_us = left,
-        Reply::Renewed { lease_left_us } => *lease_left_us = left,
+        Reply::Claimed(claimed) => claimed.lease_left = left,
+        Reply::Renewed { lease_left } => *lease_left = left,
         Reply::NotClaimed(_)
         | Reply::NeedsRetryToken(_)
         | Reply::Suspended

@@ -1,12 +1,15 @@
 //! Encodes and decodes the protobuf messages for retry budgets.
 
+use std::time::Duration;
+
 use super::WireError;
-use super::checks::{Decoded, micros};
+use super::checks::{Decoded, micros_in_range};
 use super::state_v1 as wire;
 use crate::budget::{
     Budget, Denied, Limits, MIN_PER_S_MAX, RATIO_PERMILLE_MAX, Scope, WINDOW_MAX_S,
 };
 use crate::operation::Verdict;
+use crate::time::micros;
 
 /// `None` for a rule without retry budgets, which the default `Budget` stands for.
 pub(super) fn encode_budget(budget: Budget) -> Option<wire::Budget> {
@@ -55,8 +58,8 @@ pub(super) fn encode_over_budget(scope: Scope, denied: Denied, window_s: u32) ->
         Scope::Rule => wire::BudgetScope::Rule,
         Scope::Client => wire::BudgetScope::Client,
     };
-    let Denied { quota, after_us } = denied;
-    wire::OverBudget { scope: scope.into(), quota, after_us, window_s }
+    let Denied { quota, after } = denied;
+    wire::OverBudget { scope: scope.into(), quota, after_us: micros(after), window_s }
 }
 
 pub(super) fn decode_over_budget(message: wire::OverBudget) -> Decoded<Verdict> {
@@ -65,8 +68,8 @@ pub(super) fn decode_over_budget(message: wire::OverBudget) -> Decoded<Verdict> 
         wire::BudgetScope::Rule => Scope::Rule,
         wire::BudgetScope::Client => Scope::Client,
     };
-    let after_us = micros(message.after_us, "after_us")?;
-    let denied = Denied { quota: message.quota, after_us };
+    let after_us = micros_in_range(message.after_us, "after_us")?;
+    let denied = Denied { quota: message.quota, after: Duration::from_micros(after_us) };
     Ok(Verdict::OverBudget { scope, denied, window_s: message.window_s })
 }
 
@@ -106,7 +109,7 @@ mod tests {
     #[test]
     fn the_reply_for_an_exhausted_retry_budget_round_trips() {
         for scope in [Scope::Rule, Scope::Client] {
-            let denied = Denied { quota: 11, after_us: 1_500_000 };
+            let denied = Denied { quota: 11, after: Duration::from_millis(1_500) };
             let verdict = Verdict::OverBudget { scope, denied, window_s: 10 };
             assert_eq!(decode_over_budget(encode_over_budget(scope, denied, 10)), Ok(verdict));
         }

@@ -49,13 +49,13 @@ pub(super) fn long_text(text: Option<String>, field: &'static str) -> Decoded<Op
 /// to this value.
 const MICROS_MAX: u64 = 1 << 53;
 
-pub(super) fn micros(us: u64, field: &'static str) -> Decoded<u64> {
+pub(super) fn micros_in_range(us: u64, field: &'static str) -> Decoded<u64> {
     if us > MICROS_MAX { Err(WireError::OutOfRange(field)) } else { Ok(us) }
 }
 
 /// Checks a fencing token, which orders a key's attempts and is also a time in µs. 0 means none.
 pub(super) fn fence(fence: u64) -> Decoded<Option<Fence>> {
-    match micros(fence, "fence")? {
+    match micros_in_range(fence, "fence")? {
         0 => Ok(None),
         fence => Ok(Some(Fence(fence))),
     }

@@ -1,7 +1,7 @@
 //! Encodes and decodes requests that passed in observe mode (not enforced), for gateways' reports
 //! and stored records.
 
-use super::checks::{Decoded, micros};
+use super::checks::{Decoded, micros_in_range};
 use super::operations::{decode_claim, decode_fail, encode_claim, encode_fail};
 use super::outcome::{decode_sealed, encode_sealed};
 use super::{TEXT_BYTES_MAX, WireError, state_v1 as wire};
@@ -70,7 +70,7 @@ pub fn decode_run(run: wire::ObservedRun) -> Decoded<ObservedRun> {
         cannot_tell: run.cannot_tell().reason(),
         claim: decode_claim(run.claim.ok_or(WireError::Missing("claim"))?)?,
         began_at: StoreTime(run.began_at_us.min(run.ended_at_us)),
-        ended_at: StoreTime(micros(run.ended_at_us, "ended_at_us")?),
+        ended_at: StoreTime(micros_in_range(run.ended_at_us, "ended_at_us")?),
         result: match (run.outcome, run.fail) {
             // A run has either an outcome or a failure. Observe mode keeps no response, so the
             // outcome's text is short.

@@ -5,6 +5,8 @@
 //! gateway, to renew its lease or complete the key. An operation that arrives after `void_after`
 //! does nothing.
 
+use std::time::Duration;
+
 use prost::Message as _;
 
 use super::budgets::{decode_budget, encode_budget};
@@ -21,7 +23,7 @@ use crate::key::identity::Identity;
 use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Ticket, Timing, Unstored,
 };
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 
 /// The first version of the protocol with cooldowns.
 const PROTOCOL_OF_COOLDOWNS: u32 = 1;
@@ -105,7 +107,7 @@ pub(super) fn encode_claim(claim: Claim) -> wire::Claim {
         gateway: claim.gateway,
         budget: encode_budget(claim.budget),
         waited: claim.waited,
-        age_us: claim.age_us,
+        age_us: micros(claim.age),
         heeds_loss: claim.heeds_loss && !claim.has_default_loss,
         heeds_loss_by_default: claim.heeds_loss && claim.has_default_loss,
         only_looks: claim.only_looks,
@@ -141,7 +143,7 @@ pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
         gateway: text(claim.gateway, "gateway")?,
         budget: decode_budget(claim.budget)?,
         waited: claim.waited,
-        age_us: claim.age_us,
+        age: Duration::from_micros(claim.age_us),
         heeds_loss: claim.heeds_loss || claim.heeds_loss_by_default,
         has_default_loss: claim.heeds_loss_by_default,
         only_looks: claim.only_looks,
@@ -194,9 +196,9 @@ pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
         FailKind::Ambiguous => wire::FailKind::Ambiguous,
     };
 
-    let listens_us = match fail.timing {
-        Timing::TimedOut { listens_us } => listens_us,
-        Timing::InTime | Timing::HungUp | Timing::Late => 0,
+    let listens = match fail.timing {
+        Timing::TimedOut { listens } => listens,
+        Timing::InTime | Timing::HungUp | Timing::Late => Duration::ZERO,
     };
 
     // `send_again_status` repeats the status, and so marks that the service asks for the request
@@ -212,9 +214,9 @@ pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
         fingerprint: fail.fingerprint.map(encode_fingerprint),
         kind: kind.into(),
         status,
-        retry_after_us: fail.retry_after_us,
+        retry_after_us: micros(fail.retry_after),
         subject: Some(encode_subject(fail.subject)),
-        listens_us,
+        listens_us: micros(listens),
         is_late: fail.timing == Timing::Late,
         send_again_status,
         has_hung_up: fail.timing == Timing::HungUp,
@@ -277,7 +279,7 @@ pub(super) fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         fingerprint: fail.fingerprint.map(decode_fingerprint).transpose()?,
         kind,
         status,
-        retry_after_us: decode_retry_after(fail.retry_after_us)?,
+        retry_after: decode_retry_after(fail.retry_after_us)?,
         subject: decode_subject(fail.subject)?,
         timing,
     })
@@ -291,7 +293,7 @@ fn decode_timing(fail: &wire::Fail) -> Decoded<Timing> {
         if fail.is_late || listens_us > u64::from(LISTEN_MAX_MS) * 1_000 {
             return Err(WireError::OutOfRange("listens_us"));
         }
-        return Ok(Timing::TimedOut { listens_us });
+        return Ok(Timing::TimedOut { listens: Duration::from_micros(listens_us) });
     }
 
     if fail.is_late {
@@ -303,9 +305,9 @@ fn decode_timing(fail: &wire::Fail) -> Decoded<Timing> {
     }
 }
 
-fn decode_retry_after(retry_after_us: u64) -> Decoded<u64> {
+fn decode_retry_after(retry_after_us: u64) -> Decoded<Duration> {
     if retry_after_us > u64::from(RETRY_AFTER_MAX_S) * 1_000_000 {
         return Err(WireError::OutOfRange("retry_after_us"));
     }
-    Ok(retry_after_us)
+    Ok(Duration::from_micros(retry_after_us))
 }

@@ -4,6 +4,8 @@
 //! A *candidate* is a request's fingerprint with the key for the upstream. *Terms* are the rule's
 //! settings that are stored with a key. A *subject* says whose key it is, and for which request.
 
+use std::time::Duration;
+
 use super::checks::{Decoded, fixed, long_text, optional_fixed, text};
 use super::mask::{decode_mask, encode_mask};
 use super::session::{decode_session, encode_session};
@@ -14,6 +16,7 @@ use crate::fingerprint::{Candidate, Fingerprint, PartDigests};
 use crate::record::order::OrderDigest;
 use crate::record::{OnAmbiguous, Strangers, Subject, SubjectKind, Terms};
 use crate::retention::strangers::KEYS_MAX_LIMIT;
+use crate::time::micros;
 
 pub(super) fn encode_fingerprint(fingerprint: Fingerprint) -> wire::Fingerprint {
     wire::Fingerprint {
@@ -72,9 +75,9 @@ pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
         on_ambiguous: on_ambiguous.into(),
         asks: terms.on_ambiguous == OnAmbiguous::Ask,
         attempts_max: terms.attempts_max,
-        lease_us: terms.lease_us,
-        ttl_us: terms.ttl_us,
-        held_ttl_us: terms.held_ttl_us,
+        lease_us: micros(terms.lease),
+        ttl_us: micros(terms.ttl),
+        held_ttl_us: micros(terms.held_ttl),
         strangers: terms.strangers.map(Into::into),
         derives_key: terms.derives_key,
         second_person: terms.second_person,
@@ -101,9 +104,10 @@ pub(super) fn decode_terms_in_bounds(terms: Option<wire::Terms>) -> Decoded<Term
     let terms = decode_terms(terms)?;
 
     let is_in_bounds = (1..=ATTEMPTS_MAX).contains(&terms.attempts_max)
-        && (LEASE_MIN_MS * 1_000..=LEASE_MAX_MS * 1_000).contains(&terms.lease_us)
-        && terms.ttl_us <= TTL_MAX_S * 1_000_000
-        && terms.held_ttl_us <= TTL_MAX_S * 1_000_000;
+        && (Duration::from_millis(LEASE_MIN_MS)..=Duration::from_millis(LEASE_MAX_MS))
+            .contains(&terms.lease)
+        && terms.ttl <= Duration::from_secs(TTL_MAX_S)
+        && terms.held_ttl <= Duration::from_secs(TTL_MAX_S);
     if !is_in_bounds {
         return Err(WireError::OutOfRange("terms"));
     }
@@ -127,9 +131,9 @@ pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
     Ok(Terms {
         on_ambiguous,
         attempts_max: terms.attempts_max,
-        lease_us: terms.lease_us,
-        ttl_us: terms.ttl_us,
-        held_ttl_us: terms.held_ttl_us,
+        lease: Duration::from_micros(terms.lease_us),
+        ttl: Duration::from_micros(terms.ttl_us),
+        held_ttl: Duration::from_micros(terms.held_ttl_us),
         strangers: terms.strangers.map(Into::into),
         derives_key: terms.derives_key,
         second_person: terms.second_person,

@@ -4,8 +4,10 @@
 //! run, and a *detour* tells the filter how to change the claim and send it again. Several messages
 //! have other names than our types: `Refused` is `NotClaimed`, and `Settled` is `Reported`.
 
+use std::time::Duration;
+
 use super::budgets::{decode_over_budget, encode_over_budget};
-use super::checks::{Decoded, fence, micros, optional_status, status, text};
+use super::checks::{Decoded, fence, micros_in_range, optional_status, status, text};
 use super::outcome::{decode_sealed, encode_sealed};
 use super::record_parts::{
     decode_candidate, decode_order, decode_terms, encode_candidate, encode_terms,
@@ -14,6 +16,7 @@ use super::{OperationResult, WireError, state_v1 as wire};
 use crate::budget::Budget;
 use crate::operation::{Claimed, Detour, Reply, Verdict};
 use crate::record::order::OrderDigest;
+use crate::time::micros;
 
 /// What a gateway logs for [`Reply::Suspended`].
 pub const STOPPED_BY_LOSS: &str = "the store has lost data, so no request runs until an operator \
@@ -29,8 +32,8 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
         }
         Reply::ClaimAgain(detour) => encode_detour(detour),
         Reply::NotClaimed(verdict) => wire::result::Kind::Refused(encode_verdict(verdict)),
-        Reply::Renewed { lease_left_us } => {
-            wire::result::Kind::Renewed(wire::Renewed { lease_left_us })
+        Reply::Renewed { lease_left } => {
+            wire::result::Kind::Renewed(wire::Renewed { lease_left_us: micros(lease_left) })
         }
         Reply::Reported => wire::result::Kind::Settled(wire::Settled {}),
         Reply::Fenced(verdict) => wire::result::Kind::Fenced(encode_verdict(verdict)),
@@ -97,9 +100,12 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             Reply::ClaimAgain(Detour::OrderName { index: index as usize, rule, request })
         }
         wire::result::Kind::Refused(verdict) => Reply::NotClaimed(decode_verdict(verdict)?),
-        wire::result::Kind::Renewed(renewed) => {
-            Reply::Renewed { lease_left_us: micros(renewed.lease_left_us, "lease_left_us")? }
-        }
+        wire::result::Kind::Renewed(renewed) => Reply::Renewed {
+            lease_left: Duration::from_micros(micros_in_range(
+                renewed.lease_left_us,
+                "lease_left_us",
+            )?),
+        },
         wire::result::Kind::Settled(_) => Reply::Reported,
         wire::result::Kind::Fenced(verdict) => Reply::Fenced(decode_verdict(verdict)?),
         wire::result::Kind::Gone(_) => Reply::Gone,
@@ -138,7 +144,7 @@ fn encode_claimed(claimed: Claimed) -> wire::Claimed {
         fence: claimed.fence.0,
         attempt: claimed.attempt,
         sent: claimed.sent,
-        lease_left_us: claimed.lease_left_us,
+        lease_left_us: micros(claimed.lease_left),
         candidate: Some(encode_candidate(claimed.candidate)),
         terms: Some(encode_terms(claimed.terms)),
         // A first attempt has no earlier one, so the field is left out.
@@ -159,7 +165,7 @@ fn decode_claimed(claimed: wire::Claimed) -> Decoded<Claimed> {
         may_meet_open_call: claimed.may_meet_open_call,
         // Only the server uses this flag, for its statistics, so it is not sent.
         repeated: false,
-        lease_left_us: micros(claimed.lease_left_us, "lease_left_us")?,
+        lease_left: Duration::from_micros(micros_in_range(claimed.lease_left_us, "lease_left_us")?),
         candidate: decode_candidate(claimed.candidate)?,
         terms: decode_terms(claimed.terms)?,
     })
@@ -168,12 +174,15 @@ fn decode_claimed(claimed: wire::Claimed) -> Decoded<Claimed> {
 fn encode_verdict(verdict: Verdict) -> wire::Verdict {
     let status = |status: Option<u16>| status.map_or(0, u32::from);
     let kind = match verdict {
-        Verdict::InProgress { age_us, lease_left_us } => {
-            wire::verdict::Kind::InProgress(wire::InProgress { age_us, lease_left_us })
+        Verdict::InProgress { age, lease_left } => {
+            wire::verdict::Kind::InProgress(wire::InProgress {
+                age_us: micros(age),
+                lease_left_us: micros(lease_left),
+            })
         }
         Verdict::Completed(outcome) => wire::verdict::Kind::Completed(encode_sealed(outcome)),
-        Verdict::RetryLater { after_us } => {
-            wire::verdict::Kind::RetryLater(wire::RetryLater { after_us })
+        Verdict::RetryLater { after } => {
+            wire::verdict::Kind::RetryLater(wire::RetryLater { after_us: micros(after) })
         }
         Verdict::Exhausted { last_status } => {
             wire::verdict::Kind::Exhausted(wire::Exhausted { last_status: status(last_status) })
@@ -205,11 +214,14 @@ fn encode_verdict(verdict: Verdict) -> wire::Verdict {
 fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
     Ok(match verdict.kind.ok_or(WireError::Missing("verdict"))? {
         wire::verdict::Kind::InProgress(wire::InProgress { age_us, lease_left_us }) => {
-            Verdict::InProgress { age_us, lease_left_us }
+            Verdict::InProgress {
+                age: Duration::from_micros(age_us),
+                lease_left: Duration::from_micros(lease_left_us),
+            }
         }
         wire::verdict::Kind::Completed(outcome) => Verdict::Completed(decode_sealed(outcome)?),
         wire::verdict::Kind::RetryLater(wire::RetryLater { after_us }) => {
-            Verdict::RetryLater { after_us }
+            Verdict::RetryLater { after: Duration::from_micros(after_us) }
         }
         wire::verdict::Kind::Exhausted(wire::Exhausted { last_status }) => {
             Verdict::Exhausted { last_status: optional_status(last_status)? }

@@ -4,6 +4,8 @@
 //! earlier request that may have paid, as an `Ended`. A *cooldown* is the time after such a request
 //! in which the next one is refused. `guest` tells customers apart who share one session value.
 
+use std::time::Duration;
+
 use prost::Message as _;
 
 use super::checks::{Decoded, decode_message, execution, fence};
@@ -12,12 +14,12 @@ use super::{WireError, record_v1, state_v1};
 use crate::bounds::{CANDIDATES_MAX, COOKIES_MAX, COOLDOWN_MAX_S};
 use crate::record::session::{CookieDigest, Ended, SessionRequest, Unknown};
 use crate::record::{Fence, FinalKind};
-use crate::time::{SECOND_US, StoreTime};
+use crate::time::{SECOND_US, StoreTime, micros};
 
 /// `unstored` is what the response means, in the report of a response that is not stored.
 pub(super) fn encode_session(request: SessionRequest, unstored: Option<FinalKind>) -> Vec<u8> {
     let message = state_v1::SessionRequest {
-        cooldown_us: request.cooldown_us,
+        cooldown_us: micros(request.cooldown),
         guest: request.guest,
         cookies: encode_cookies(&request.cookies),
         set_cookies: encode_cookies(&request.set_cookies),
@@ -37,7 +39,7 @@ pub(super) fn decode_session(bytes: &[u8]) -> Decoded<SessionRequest> {
     }
 
     Ok(SessionRequest {
-        cooldown_us: message.cooldown_us,
+        cooldown: Duration::from_micros(message.cooldown_us),
         guest: message.guest,
         // A request's cookies come once for each secret, and `CANDIDATES_MAX` limits the secrets.
         cookies: decode_cookies(&message.cookies, COOKIES_MAX * CANDIDATES_MAX),

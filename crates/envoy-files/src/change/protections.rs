@@ -148,12 +148,12 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
 }
 
 fn check_retention(old: &Rule, new: &Rule, dropped: &mut ReportDropped<'_>) {
-    for (field, old_us, new_us) in [
-        ("ttl_s", old.terms.ttl_us, new.terms.ttl_us),
-        ("held_ttl_s", old.terms.held_ttl_us, new.terms.held_ttl_us),
+    for (field, before, after) in [
+        ("ttl_s", old.terms.ttl, new.terms.ttl),
+        ("held_ttl_s", old.terms.held_ttl, new.terms.held_ttl),
     ] {
-        if new_us < old_us {
-            dropped(field, json!(old_us / 1_000_000), "keys expire sooner, so a late retry runs");
+        if after < before {
+            dropped(field, json!(before.as_secs()), "keys expire sooner, so a late retry runs");
         }
     }
 }

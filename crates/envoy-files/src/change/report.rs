@@ -1,6 +1,8 @@
 //! `latchkey check --against`: collects the findings about one old Latchkey filter and a filter
 //! that replaces it.
 
+use std::time::Duration;
+
 use latchkey_core::config::Rule;
 
 use super::{Findings, Lint, Remedies, Version};
@@ -39,15 +41,16 @@ impl Report<'_> {
 
 /// How long the keys of these rules are kept.
 pub(super) fn retention(rules: &[&Rule]) -> String {
-    let longest = |of: fn(&&Rule) -> u64| duration(rules.iter().map(of).max().unwrap_or_default());
-    let ttl = longest(|rule| rule.terms.ttl_us);
-    let held = longest(|rule| rule.terms.held_ttl_us);
+    let longest =
+        |of: fn(&&Rule) -> Duration| duration(rules.iter().map(of).max().unwrap_or_default());
+    let ttl = longest(|rule| rule.terms.ttl);
+    let held = longest(|rule| rule.terms.held_ttl);
     format!("{ttl} (`ttl_s`), or {held} if held (`held_ttl_s`)")
 }
 
 /// Uses the largest unit that gives a whole number above 1. So one day is "24 h".
-fn duration(us: u64) -> String {
-    let seconds = us / 1_000_000;
+fn duration(duration: Duration) -> String {
+    let seconds = duration.as_secs();
     let fits = |(unit, _): &(u64, &str)| seconds > *unit && seconds.is_multiple_of(*unit);
     let (unit, name) =
         [(86_400, "days"), (3_600, "h"), (60, "min")].into_iter().find(fits).unwrap_or((1, "s"));

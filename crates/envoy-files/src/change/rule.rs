@@ -218,8 +218,8 @@ impl RuleChange<'_, '_> {
         let after = new.terms;
         // Each entry has a field, whether it has changed, and which value applies to stored keys.
         let terms = [
-            ("ttl_s", before.ttl_us != after.ttl_us, "old"),
-            ("held_ttl_s", before.held_ttl_us != after.held_ttl_us, "old"),
+            ("ttl_s", before.ttl != after.ttl, "old"),
+            ("held_ttl_s", before.held_ttl != after.held_ttl, "old"),
             ("retry.attempts_max", before.attempts_max != after.attempts_max, "lower"),
             ("on_ambiguous", before.on_ambiguous != after.on_ambiguous, "stricter"),
             ("second_person", before.second_person != after.second_person, "old"),

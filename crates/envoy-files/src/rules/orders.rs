@@ -3,7 +3,7 @@
 //! stored by default.
 
 use latchkey_core::config::Rule;
-use latchkey_core::time::DAY_US;
+use latchkey_core::time::DAY_S;
 use serde_json::Value;
 
 use super::logins::OWN_LOGINS;
@@ -40,7 +40,7 @@ pub(super) fn check(
 
     // Whoever writes `ttl_s` has thought about it.
     if written["ttl_s"].is_null() {
-        let days = rule.terms.ttl_us / DAY_US;
+        let days = rule.terms.ttl.as_secs() / DAY_S;
         let what = format!("the rule `{name}` keeps each order and its responses for {days} days");
         let instead = "no change if your store has room. Otherwise a lower `ttl_s`, after which an \
                        order can be paid again";

@@ -161,7 +161,7 @@ async fn open_once(
 
 fn log_opened(location: &str, found: &Found, expected: Option<Expected>) {
     // `init` itself writes the first stamp, at the store's birth. Only a later one shows a server.
-    let was_served = found.stamp.as_ref().is_some_and(|stamp| stamp.at_us > stamp.born_us + 1);
+    let was_served = found.stamp.as_ref().is_some_and(|stamp| stamp.at_us.0 > stamp.born_us.0 + 1);
     if was_served && expected.is_some_and(|expected| expected.seen.is_none()) {
         warn!("{NO_STAMP_FILE}");
     }
@@ -171,7 +171,7 @@ fn log_opened(location: &str, found: &Found, expected: Option<Expected>) {
             store = location,
             id = format!("{:016x}", stamp.id),
             created = time(stamp.born_us),
-            last_written = time(stamp.written_at_us()),
+            last_written = time(stamp.written_at()),
             "store opened"
         ),
         None if found.has_data => info!(store = location, "store opened"),

@@ -1,6 +1,7 @@
 //! A server with a token of each role, and keys in it.
 
 use std::process::Command;
+use std::time::Duration;
 
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests, Secret};
@@ -24,8 +25,6 @@ use serde_json::Value;
 const SECRET: &str = "of-sixteen-bytes";
 
 const WEBHOOK_SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
-
-const HOUR_US: u64 = 3_600_000_000;
 
 /// A client that would clear the terminal.
 pub(crate) const CLIENT: &str = "acme & söhne\u{1b}[2J";
@@ -131,7 +130,7 @@ impl World {
             fingerprint: Some(ticket.candidate.fingerprint.clone()),
             kind: FailKind::Ambiguous,
             status: Some(status),
-            retry_after_us: 0,
+            retry_after: Duration::ZERO,
             subject: ticket.subject.clone(),
             timing: Timing::InTime,
         };
@@ -238,9 +237,9 @@ fn claim(key: &str) -> Claim {
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 3,
-            lease_us: HOUR_US,
-            ttl_us: HOUR_US,
-            held_ttl_us: HOUR_US,
+            lease: Duration::from_hours(1),
+            ttl: Duration::from_hours(1),
+            held_ttl: Duration::from_hours(1),
             strangers: None,
             derives_key: None,
             second_person: false,
@@ -262,7 +261,7 @@ fn claim(key: &str) -> Claim {
         gateway: "edge-1".to_owned(),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,

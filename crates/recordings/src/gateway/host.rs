@@ -6,10 +6,13 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::request::misses::Reason;
+use latchkey_core::time::StoreTime;
 use latchkey_plugin::filter::host::{Buffer, Host, Map, MetricType};
 use latchkey_plugin::responses::{HttpResponse, REPLAYED};
+use latchkey_plugin::time::Instant;
 
 use super::results::{ClientResult, ResponseMeaning};
 
@@ -236,12 +239,12 @@ impl Host for MemoryHost {
         true
     }
 
-    fn now_us(&self) -> u64 {
-        self.now_us.get()
+    fn now(&self) -> Instant {
+        Instant::START.plus(Duration::from_micros(self.now_us.get()))
     }
 
-    fn unix_us(&self) -> u64 {
-        self.now_us.get()
+    fn time_of_day(&self) -> StoreTime {
+        StoreTime(self.now_us.get())
     }
 
     fn environment(&self, _: &str) -> Option<String> {

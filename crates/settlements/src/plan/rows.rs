@@ -102,7 +102,7 @@ impl<'a> Rows<'a> {
             let row = self.row(pending);
             let key = row.key.as_ref();
             let line = row.line.map(|number| number.to_string());
-            let requested_at = key.map(|key| to_the_second(StoreTime(key.requested_at_us)));
+            let requested_at = key.map(|key| to_the_second(key.requested_at_us));
             let cells: [&str; CSV_COLUMNS.len()] = [
                 line.as_deref().unwrap_or_default(),
                 &row.order,
@@ -190,6 +190,6 @@ fn row_key(key: &OpenKey) -> RowKey {
         identity: key.identity.to_hex(),
         client: clipped(key.client()),
         rule: clipped(key.rule()),
-        requested_at_us: key.record.created_at.0,
+        requested_at_us: key.record.created_at,
     }
 }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::clocks::Moment;
-use crate::collections::{BUDGET_REWRITTEN_US, STATISTICS_KEPT_US};
+use crate::collections::{BUDGET_REWRITTEN, STATISTICS_KEPT};
 use crate::tables::dropped::DropCounter;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
@@ -50,7 +50,7 @@ struct StoredBudget {
     window_s: u32,
     ratio_permille: u32,
     min_per_s: u32,
-    used_at_us: u64,
+    used_at_us: StoreTime,
 }
 
 impl KnownBudgets {
@@ -80,7 +80,7 @@ impl KnownBudgets {
     /// Writes up to [`CHUNK`] queued limits. After a temporary error, they are queued again.
     pub(super) async fn flush(&self, driver: &Driver) -> Result<(), StoreError> {
         let now = driver.moment().now;
-        self.written.lock().retain(|_, written| now.since(written.at) < STATISTICS_KEPT_US);
+        self.written.lock().retain(|_, written| now.since(written.at) < STATISTICS_KEPT);
 
         // Take the first `CHUNK` entries out of the queue. The others stay in it.
         let due: Vec<_> = self.unwritten.lock().extract_if(.., |_, _| true).take(CHUNK).collect();
@@ -121,7 +121,7 @@ impl KnownBudgets {
 
 impl WrittenLimits {
     fn is_current(&self, limits: Limits, now: StoreTime) -> bool {
-        self.limits == limits && now.since(self.at) < BUDGET_REWRITTEN_US
+        self.limits == limits && now.since(self.at) < BUDGET_REWRITTEN
     }
 }
 
@@ -129,7 +129,7 @@ impl StoredBudget {
     fn new(id: AccountId, limits: Limits, used_at: StoreTime) -> Self {
         let AccountId { namespace, rule, client, window_s } = id;
         let Limits { ratio_permille, min_per_s, .. } = limits;
-        Self { namespace, rule, client, window_s, ratio_permille, min_per_s, used_at_us: used_at.0 }
+        Self { namespace, rule, client, window_s, ratio_permille, min_per_s, used_at_us: used_at }
     }
 }
 

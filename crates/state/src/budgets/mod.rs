@@ -46,7 +46,7 @@ pub const DEPOSIT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// With a distant store, retries are granted only if this many round trips to the store still fit
 /// before their deadlines.
-const GRANT_ROUND_TRIPS: u64 = 3;
+const GRANT_ROUND_TRIPS: u32 = 3;
 
 /// The most deposits to retry budgets in one request to the store. Retries wait while it writes
 /// them.
@@ -54,7 +54,7 @@ const DEPOSITS_AT_ONCE: usize = 100;
 
 /// From this round-trip time on, in µs, withdrawing retry tokens would noticeably delay the rest of
 /// the batch.
-const FAR_ROUND_TRIP_US: u64 = 10_000;
+const FAR_ROUND_TRIP: Duration = Duration::from_millis(10);
 
 /// Wraps a driver, and lets a re-execution run only if its budgets grant a retry token.
 #[derive(Debug)]
@@ -124,16 +124,16 @@ impl Budgets {
 
     /// Whether the batch can wait for the round trips that granting its `retries` takes.
     fn has_time_to_grant(&self, retries: &[BudgetedClaim], applied: &Applied) -> bool {
-        let round_trip_us = self.driver.round_trip_us();
-        if round_trip_us < FAR_ROUND_TRIP_US {
+        let round_trip = self.driver.round_trip();
+        if round_trip < FAR_ROUND_TRIP {
             return true;
         }
 
         let has_only_retries = retries.len() == applied.results.len();
         has_only_retries
             && retries.iter().all(|claim| {
-                let until_deadline_us = claim.void_after.since(applied.now);
-                until_deadline_us >= GRANT_ROUND_TRIPS * round_trip_us
+                let until_deadline = claim.void_after.since(applied.now);
+                until_deadline >= GRANT_ROUND_TRIPS * round_trip
             })
     }
 

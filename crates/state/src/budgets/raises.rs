@@ -4,9 +4,10 @@
 //! retries per second until it ends. One store entry has all raises, and each server caches it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::budget::{AccountId, Limits};
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -19,15 +20,15 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 const NAME: Name = Name([0; 32]);
 
 /// How long the cached increases of retry budgets stay fresh while retries use them.
-const FRESH_US: u64 = SECOND_US;
+const FRESH: Duration = Duration::from_secs(1);
 
 /// An operator's temporary increase of all retry budgets of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Raise {
     /// The additional retries per second.
     pub per_s: u32,
-    /// When the budget increase ends, in µs.
-    pub until_us: u64,
+    /// When the budget increase ends.
+    pub until_us: StoreTime,
 }
 
 /// The temporary increases of retry budgets, by namespace and rule.
@@ -41,7 +42,7 @@ pub(super) struct RaiseCache(Mutex<Cached>);
 #[derive(Debug, Default)]
 struct Cached {
     raises: Raises,
-    read_at_us: u64,
+    read_at: StoreTime,
     /// Whether a retry has used the cache since it was last read from the store.
     was_used: bool,
 }
@@ -59,7 +60,7 @@ impl Raises {
         self.0
             .get(&key(namespace, rule))
             .copied()
-            .filter(|raise| raise.per_s > 0 && raise.until_us > now.0)
+            .filter(|raise| raise.per_s > 0 && raise.until_us > now)
     }
 
     /// The `limits` of a retry budget, plus any increase that is active at `now`.
@@ -71,7 +72,7 @@ impl Raises {
     /// Sets a rule's increase, and drops those that have ended. If there is still no room, also
     /// drops the one whose namespace and rule sort first.
     fn insert(&mut self, key: String, raise: Raise, now: StoreTime) {
-        self.0.retain(|_, other| other.until_us > now.0);
+        self.0.retain(|_, other| other.until_us > now);
         if self.0.len() >= RULES_MAX && !self.0.contains_key(&key) {
             self.0.pop_first();
         }
@@ -80,7 +81,7 @@ impl Raises {
 
     /// When the last increase ends.
     fn ends_at(&self) -> StoreTime {
-        StoreTime(self.0.values().map(|raise| raise.until_us).max().unwrap_or(0))
+        self.0.values().map(|raise| raise.until_us).max().unwrap_or(StoreTime(0))
     }
 }
 
@@ -114,14 +115,14 @@ impl RaiseCache {
 
     fn needs_refresh(&self, driver: &Driver) -> bool {
         let cached = self.0.lock();
-        cached.was_used && driver.moment().now.0.abs_diff(cached.read_at_us) >= FRESH_US
+        cached.was_used && driver.moment().now.distance(cached.read_at) >= FRESH
     }
 
     /// Reads the raises from the store, and caches them.
     pub(super) async fn read(&self, driver: &Driver) -> Result<Raises, StoreError> {
         let raises = table(driver).get(NAME).await?.unwrap_or_default();
-        let read_at_us = driver.moment().now.0;
-        *self.0.lock() = Cached { raises: raises.clone(), read_at_us, was_used: false };
+        let read_at = driver.moment().now;
+        *self.0.lock() = Cached { raises: raises.clone(), read_at, was_used: false };
         Ok(raises)
     }
 

@@ -8,6 +8,7 @@
 //! request to run) was then `NeedsRetryToken`, and the functions here replace that reply.
 
 use std::collections::{BTreeMap, btree_map};
+use std::time::Duration;
 
 use latchkey_core::budget::{AccountId, Entry, Limits, Posted, Posting};
 use latchkey_core::key::identity::Identity;
@@ -194,7 +195,7 @@ impl Budgets {
             // Answer "retry later": another claim in the batch took this key's retry token, and did
             // not use it.
             if matches!(result, Ok(Reply::NeedsRetryToken(_))) {
-                *result = Ok(Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }));
+                *result = Ok(Reply::NotClaimed(Verdict::RetryLater { after: Duration::ZERO }));
             }
         }
         results

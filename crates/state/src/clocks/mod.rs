@@ -2,7 +2,7 @@
 //!
 //! A gateway that cannot reach the store loses its leases although it is alive. So a server that
 //! had no answer for a while, or has just started, treats every lease as live for one whole lease.
-//! It does the same after the store's clock has jumped by more than [`SILENCE_US`].
+//! It does the same after the store's clock has jumped by more than [`SILENCE`].
 //!
 //! A *lease* is how long a running request keeps its key unless its gateway renews it. Leases are
 //! measured by the store's clock, which each answer of the store includes. Between answers, the
@@ -11,18 +11,19 @@
 pub(crate) mod doubt;
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use latchkey_core::network::RoundTrip;
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::Env;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::{Name, StoreClock};
 use doubt::{ClockDoubt, Reference};
 
-/// A gap between two responses of the store counts as an outage if it is longer than this, in µs.
+/// A gap between two responses of the store counts as an outage if it is longer than this.
 /// The shortest lease is more than twice as long, so an unnoticed outage cannot end a lease.
-pub const SILENCE_US: u64 = 2 * SECOND_US;
+pub const SILENCE: Duration = Duration::from_secs(2);
 
 /// The store's time, and the end of its last outage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -136,7 +137,7 @@ impl Clocks {
     }
 
     fn with_doubt(&self, moment: Moment, local_now: StoreTime) -> Moment {
-        Moment { is_clock_in_doubt: self.doubt.left_us(local_now).is_some(), ..moment }
+        Moment { is_clock_in_doubt: self.doubt.left(local_now).is_some(), ..moment }
     }
 
     pub(crate) fn round_trip(&self) -> MutexGuard<'_, RoundTrip> {
@@ -156,10 +157,10 @@ impl Shard {
     fn record_reading(&mut self, now: StoreTime, local_now: StoreTime) -> Option<i64> {
         let expected = self.estimate(local_now).now;
         let offset_us = now.0 as i64 - expected.0 as i64;
-        let jumped = self.last_read_at.is_some() && offset_us.unsigned_abs() > SILENCE_US;
+        let jumped = self.last_read_at.is_some() && now.distance(expected) > SILENCE;
         self.has_jumped |= jumped;
 
-        let was_silent = now.since(self.last.now) > SILENCE_US;
+        let was_silent = now.since(self.last.now) > SILENCE;
         if self.last_read_at.is_none() || was_silent || jumped {
             self.last = Moment { now, resumed_at: now, ..self.last };
         }
@@ -175,17 +176,19 @@ impl Shard {
 
     /// Whether this clock has ever jumped, and now reads about `now`.
     fn has_jumped_to(&self, now: StoreTime, local_now: StoreTime) -> bool {
-        self.has_jumped && self.estimate(local_now).now.0.abs_diff(now.0) <= SILENCE_US
+        self.has_jumped && self.estimate(local_now).now.distance(now) <= SILENCE
     }
 
     fn estimate(&self, local_now: StoreTime) -> Moment {
-        let elapsed_us = self.last_read_at.map_or(0, |at| local_now.since(at));
-        Moment { now: self.last.now.plus(elapsed_us), ..self.last }
+        let elapsed = self.last_read_at.map_or(Duration::ZERO, |at| local_now.since(at));
+        Moment { now: self.last.now.plus(elapsed), ..self.last }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::time::micros;
+
     use super::*;
 
     const START: StoreTime = StoreTime(1_000_000_000);
@@ -199,8 +202,13 @@ mod tests {
             if let StoreClock::Manual(ours) = &clocks.local {
                 ours.store(START.0 + ms * 1_000, Ordering::SeqCst);
             }
-            last = clocks.record_reading(&NAME, START.plus(ms * 1_000)).resumed_at.since(START)
-                / 1_000;
+            last = micros(
+                clocks
+                    .record_reading(&NAME, START.plus(Duration::from_millis(*ms)))
+                    .resumed_at
+                    .since(START)
+                    / 1_000,
+            );
         }
         last
     }
@@ -220,14 +228,14 @@ mod tests {
         let ours = StoreClock::manual(START);
         let clocks = Clocks::new(ours.clone());
         clocks.record_reading(&NAME, START);
-        for jumped in [START.plus(3_600_000_000), START.plus(1)] {
+        for jumped in [START.plus(Duration::from_hours(1)), START.plus(Duration::from_micros(1))] {
             ours.advance(1);
             assert_eq!(
                 clocks.record_reading(&NAME, jumped),
                 Moment { now: jumped, resumed_at: jumped, is_clock_in_doubt: false }
             );
             ours.advance(7);
-            assert_eq!(clocks.estimate(&NAME).now, jumped.plus(7));
+            assert_eq!(clocks.estimate(&NAME).now, jumped.plus(Duration::from_micros(7)));
         }
         assert_eq!(clocks.jumps(), 2);
     }
@@ -237,7 +245,10 @@ mod tests {
         let clocks = Clocks::new(StoreClock::manual(START));
         for hours in [0, 1, 2, 0] {
             for shard in 0..Name::SHARDS {
-                clocks.record_reading(&Name::first_in(shard), START.plus(hours * 3_600_000_000));
+                clocks.record_reading(
+                    &Name::first_in(shard),
+                    START.plus(Duration::from_micros(hours * 3_600_000_000)),
+                );
             }
         }
         assert_eq!(clocks.jumps(), 3);
@@ -247,11 +258,15 @@ mod tests {
     fn the_clock_of_each_store_shard_is_estimated_separately() {
         let clocks = Clocks::new(StoreClock::manual(START));
         clocks.record_reading(&NAME, START);
-        clocks.record_reading(&Name([0xff; 32]), START.plus(5));
+        clocks.record_reading(&Name([0xff; 32]), START.plus(Duration::from_micros(5)));
         assert_eq!(clocks.estimate(&NAME).now, START);
         assert_eq!(
             clocks.latest(),
-            Moment { now: START.plus(5), resumed_at: START.plus(5), is_clock_in_doubt: false }
+            Moment {
+                now: START.plus(Duration::from_micros(5)),
+                resumed_at: START.plus(Duration::from_micros(5)),
+                is_clock_in_doubt: false
+            }
         );
     }
 }

@@ -153,9 +153,9 @@ impl Driver {
                 let terms = &renamed.claim.terms;
                 let may_be_unauthenticated = terms.strangers.is_some();
                 if may_be_unauthenticated {
-                    reserve_for_stranger(stored, renamed.own_name, terms.ttl_us, now)
+                    reserve_for_stranger(stored, renamed.own_name, terms.ttl, now)
                 } else {
-                    reserve(stored, renamed.own_name, terms.ttl_us, now)
+                    reserve(stored, renamed.own_name, terms.ttl, now)
                 }
             }
         }

@@ -10,7 +10,7 @@
 //! * Only the store's clock decides that an operation has missed its deadline.
 //! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps
 //!   ([`crate::clocks`]).
-//! * Every write expires [`WRITE_LIVES_US`](latchkey_core::network::WRITE_LIVES_US) after the time
+//! * Every write expires [`WRITE_LIVES`](latchkey_core::network::WRITE_LIVES) after the time
 //!   by which it was decided.
 //!
 //! | files | job |
@@ -121,7 +121,7 @@ impl Driver {
 
     /// Reads the clock of every part of the store, and returns the earliest time.
     ///
-    /// After [`SILENCE_US`](crate::clocks::SILENCE_US) without an answer, a server treats all
+    /// After [`SILENCE`](crate::clocks::SILENCE) without an answer, a server treats all
     /// leases as live for a while, so it must ping more often than that.
     ///
     /// # Errors
@@ -195,10 +195,10 @@ impl Driver {
         self.store.parts()
     }
 
-    /// How long a ping takes, in µs.
+    /// How long a ping takes.
     #[must_use]
-    pub fn round_trip_us(&self) -> u64 {
-        self.clocks.round_trip().us()
+    pub fn round_trip(&self) -> Duration {
+        self.clocks.round_trip().get()
     }
 
     /// The timeout for requests to the store. `None` unless the store is on a network.
@@ -214,7 +214,7 @@ impl Driver {
     }
 
     /// How often the store's clock has jumped by more than
-    /// [`SILENCE_US`](crate::clocks::SILENCE_US).
+    /// [`SILENCE`](crate::clocks::SILENCE).
     #[must_use]
     pub fn clock_jumps(&self) -> u64 {
         self.clocks.jumps()

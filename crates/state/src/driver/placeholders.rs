@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::network::WRITE_LIVES_US;
+use latchkey_core::network::WRITE_LIVES;
 use latchkey_core::record::counter::Counter;
 use latchkey_core::record::placeholder::Stored;
 use latchkey_core::time::StoreTime;
@@ -215,7 +215,7 @@ impl Driver {
             let (value, kept) = encode(new_value.clone());
             written = Some(Replacement { version: value.version, stored: new_value });
             write.change = Change::Put(value, kept);
-            write.void_after = now.plus(WRITE_LIVES_US);
+            write.void_after = now.plus(WRITE_LIVES);
         }
 
         let update = KeyUpdate { before: stored, written, now, reading };

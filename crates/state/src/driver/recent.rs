@@ -6,11 +6,12 @@
 //! own stamp: each shard of a Redis cluster is a part, and any other store has only the part 0.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use latchkey_core::data_loss::Trace;
 use latchkey_core::operation::Reply;
 use latchkey_core::record::{ExecutionId, Fence, Record, State};
-use latchkey_core::time::{HOUR_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
 use super::decision::grants_claim;
@@ -23,13 +24,13 @@ const CLAIMS_MAX: usize = 1 << 17;
 
 /// A restart or failover pauses writes for longer than this, in µs, and loses the newest writes
 /// first. So it is enough to check the last write before each pause.
-const PAUSE_US: u64 = 10_000;
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// The most writes that are tracked for data loss in one part of the store, between two stamps.
 pub(super) const UNSTAMPED_MAX: usize = 128;
 
-/// For how long after a loss of data the server checks whether lost claims have run again, in µs.
-const SEARCH_US: u64 = HOUR_US;
+/// For how long after a loss of data the server checks whether lost claims have run again.
+const SEARCH: Duration = Duration::from_hours(1);
 
 /// A claim or an outcome that this server has written, remembered to detect data loss.
 #[derive(Clone, Copy, Debug)]
@@ -107,7 +108,7 @@ impl TrackedWrite {
             version,
             execution: record.execution,
             fence: record.fence,
-            expires_at: record.changed_at.plus(record.terms.ttl_us),
+            expires_at: record.changed_at.plus(record.terms.ttl),
             droppable_from: is_droppable.then(|| record.droppable_from()),
             is_final,
         })
@@ -168,10 +169,10 @@ impl RecentWrites {
         }
 
         let unstamped = &mut lists.unstamped[part];
-        // Of a burst of writes, keep only the last one: see `PAUSE_US`.
+        // Of a burst of writes, keep only the last one: see `PAUSE`.
         if let Some(last) = unstamped.last() {
             let supersedes_last =
-                now.since(last.at) < PAUSE_US || last.write.execution == write.execution;
+                now.since(last.at) < PAUSE || last.write.execution == write.execution;
             if supersedes_last || unstamped.len() >= UNSTAMPED_MAX {
                 unstamped.pop();
             }
@@ -181,13 +182,13 @@ impl RecentWrites {
 
     /// Stops tracking the writes to this `part` of the store that precede its stamp `at_us`. After
     /// a new data loss, starts the search for lost claims whose requests ran again.
-    pub(super) fn note_stamp(&self, part: usize, at_us: u64, has_new_loss: bool) {
+    pub(super) fn note_stamp(&self, part: usize, at: StoreTime, has_new_loss: bool) {
         let mut lists = self.0.lock();
         let Lists { claims, unstamped, suspects, search_until } = &mut *lists;
-        unstamped[part].retain(|unstamped| unstamped.at.0 >= at_us);
+        unstamped[part].retain(|unstamped| unstamped.at >= at);
         if has_new_loss {
             suspects.clone_from(claims);
-            *search_until = StoreTime(at_us).plus(SEARCH_US);
+            *search_until = at.plus(SEARCH);
         }
     }
 
@@ -198,7 +199,7 @@ impl RecentWrites {
     }
 
     /// Takes up to `limit` of the claims that the store may have lost. Returns none once the search
-    /// has lasted for [`SEARCH_US`].
+    /// has lasted for [`SEARCH`].
     pub(super) fn take_suspects(&self, limit: usize, now: StoreTime) -> Vec<TrackedWrite> {
         let mut lists = self.0.lock();
         if now > lists.search_until {

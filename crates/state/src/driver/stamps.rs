@@ -13,15 +13,16 @@
 //! only for these namespaces.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use latchkey_core::data_loss::{Cause, Evictions, INTERVAL_US, Loss, SeenStamp, StoreStamp};
-use latchkey_core::time::StoreTime;
+use latchkey_core::data_loss::{Cause, Evictions, INTERVAL, Loss, SeenStamp, StoreStamp};
+use latchkey_core::time::{StoreTime, micros};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::SetOnce;
 
 use super::recent::UNSTAMPED_MAX;
 use super::{Driver, PING_INTERVAL};
-use crate::clocks::{Moment, SILENCE_US};
+use crate::clocks::{Moment, SILENCE};
 use crate::formats::stamps;
 use crate::tables::side_data::Text;
 use crate::{Collection, Kept, Name, StoreError};
@@ -34,9 +35,9 @@ const REPORTS_MAX: usize = 256;
 /// waits.
 const WRITES_BEFORE_CLAIM: usize = 4;
 
-/// How long stamp writes to the store must fail to count as an outage, in µs. One ping interval is
+/// How long stamp writes to the store must fail to count as an outage. One ping interval is
 /// subtracted, because a server can see another server's last write that much later.
-const FAILING_WRITES_US: u64 = SILENCE_US - PING_INTERVAL.as_micros() as u64;
+const FAILING_WRITES: Duration = SILENCE.saturating_sub(PING_INTERVAL);
 
 /// Why the store is checked for lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +118,7 @@ impl Stamps {
     /// `latchkey store copy --move` begins only after three seconds without a new stamp. So a
     /// server can miss a move only if its own checks have paused, as when it is frozen or cut off.
     pub(super) fn may_have_moved(&self, now: StoreTime) -> bool {
-        let is_stale = self.known().watched_at.is_some_and(|at| now.since(at) > 2 * INTERVAL_US);
+        let is_stale = self.known().watched_at.is_some_and(|at| now.since(at) > 2 * INTERVAL);
         is_stale || self.moved_to.initialized()
     }
 
@@ -183,7 +184,7 @@ impl Driver {
     /// miss that.
     fn note_failed_stamp(&self, part: usize) {
         let advanced_at = self.stamps.known().advanced_at.get(&part).copied();
-        if advanced_at.is_some_and(|at| self.clocks.local.now().since(at) <= FAILING_WRITES_US) {
+        if advanced_at.is_some_and(|at| self.clocks.local.now().since(at) <= FAILING_WRITES) {
             return;
         }
 
@@ -231,9 +232,9 @@ impl Driver {
     /// Operators' tokens from before this time may have been revoked in lost data, as of the last
     /// check. See [`StoreStamp::doubts_tokens_before_us`]. Does not call the store.
     #[must_use]
-    pub fn doubts_tokens_before_us(&self) -> u64 {
+    pub fn doubts_tokens_before(&self) -> StoreTime {
         let known = self.stamps.known();
-        known.last.values().map(|stamp| stamp.doubts_tokens_before_us).max().unwrap_or(0)
+        known.last.values().map(|stamp| stamp.doubts_tokens_before_us).max().unwrap_or(StoreTime(0))
     }
 
     /// Reads the id and last write time of each part of the store.
@@ -366,8 +367,8 @@ impl Driver {
         let is_start = comparison.last_seen.is_none();
         let local_now = self.clocks.local.now();
         // Go on distrusting the store's clock if it had jumped before this server's start.
-        if is_start && let Some(for_us) = stamp.clock_doubt_at_start_us(moment.now) {
-            self.clocks.doubt.extend(local_now, for_us);
+        if is_start && let Some(duration) = stamp.clock_doubt_at_start(moment.now) {
+            self.clocks.doubt.extend(local_now, duration);
         }
 
         comparison.record_losses(&mut stamp, moment.now);
@@ -376,7 +377,7 @@ impl Driver {
         // backup from just before shows as data loss.
         if comparison.inspection == Inspection::Regular && (is_start || stamp.is_due(moment.now)) {
             stamp.advance(moment.now);
-            stamp.clock_doubt_left_us = self.clocks.doubt.left_us(local_now);
+            stamp.clock_doubt_left_us = self.clocks.doubt.left(local_now).map(micros);
         }
 
         let has_changed = stored.as_ref() != Some(&stamp);
@@ -398,7 +399,7 @@ impl Driver {
         }
 
         let has_advanced = last.is_none_or(|last| last.at_us < stamp.at_us);
-        let has_new_loss = last.and_then(end_of_loss_us) != end_of_loss_us(stamp);
+        let has_new_loss = last.and_then(end_of_loss) != end_of_loss(stamp);
         self.recent.note_stamp(part, stamp.at_us, has_new_loss);
         known.last.insert(part, stamp.clone());
         if has_advanced {
@@ -414,9 +415,9 @@ impl Comparison<'_> {
         let mut seen_by_server = Vec::new();
         if let Some(seen) = &self.last_seen {
             seen_by_server.extend(stamp.lacks(seen));
-            if let Some(StoreTime(written_us)) = self.lost_write_at {
-                let from_us = seen.at_us.min(written_us);
-                seen_by_server.push(Loss::new(seen.store, Cause::Older, from_us, written_us));
+            if let Some(written) = self.lost_write_at {
+                let from = StoreTime(seen.at_us).min(written);
+                seen_by_server.push(Loss::new(seen.store, Cause::Older, from, written));
             }
         }
         let seen_by_gateways: Vec<_> =
@@ -433,7 +434,7 @@ impl Comparison<'_> {
     }
 }
 
-fn end_of_loss_us(stamp: &StoreStamp) -> Option<u64> {
+fn end_of_loss(stamp: &StoreStamp) -> Option<StoreTime> {
     stamp.loss.as_ref().map(|loss| loss.until_us)
 }
 

@@ -13,11 +13,12 @@
 //! customer run only one request at a time.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_core::retention::Waiting;
-use latchkey_core::time::{DAY_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::Env;
 use latchkey_core::transition::session::Entry;
 
@@ -30,7 +31,7 @@ use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 /// How long after its expiry the store may drop a key with an unknown outcome. The sweep reports
 /// the expiry, so it must see the key first. The store's own deletion is a fallback for older
 /// servers, which do not read the index of keys that wait for a retry.
-const REPORT_MARGIN_US: u64 = 30 * DAY_US;
+const REPORT_MARGIN: Duration = Duration::from_hours(30 * 24);
 
 /// A key's decoded record, with its storage name and its raw value in the store.
 pub(super) struct DecodedRecord {
@@ -148,9 +149,9 @@ impl Driver {
     /// The write that takes a record off the list of unfinished keys. The record is not re-encoded,
     /// so that fields written by newer versions survive.
     fn unlisting(&self, decoded: &DecodedRecord) -> Write {
-        let margin_us = if decoded.record.is_undecided() { REPORT_MARGIN_US } else { 0 };
+        let margin = if decoded.record.is_undecided() { REPORT_MARGIN } else { Duration::ZERO };
         // The store lists only entries without an expiry time, so setting one unlists the record.
-        let kept = Kept::Until(decoded.record.expires_at().plus(margin_us));
+        let kept = Kept::Until(decoded.record.expires_at().plus(margin));
         let value = Value {
             version: unlisted_version(decoded.value.version),
             bytes: decoded.value.bytes.clone(),

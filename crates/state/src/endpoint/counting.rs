@@ -4,8 +4,10 @@
 //! A gateway repeats a call whose reply was lost, perhaps to another server. So a server first
 //! stores a *receipt* with the call's id, and counts the call only if that receipt is new.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
-use latchkey_core::time::StoreTime;
+use latchkey_core::time::{StoreTime, micros};
 use latchkey_core::wire::state_v1::Observation;
 
 use super::receipts::RECEIPTS_AT_ONCE;
@@ -168,11 +170,11 @@ impl Endpoint {
 }
 
 /// Makes each report older by the time that its call has waited for its receipt.
-fn add_to_ages(reported: &mut Reported, waited_us: u64) {
+fn add_to_ages(reported: &mut Reported, waited: Duration) {
     for (observation, _run) in &mut reported.observations {
-        observation.ago_us = observation.ago_us.saturating_add(waited_us);
+        observation.ago_us = observation.ago_us.saturating_add(micros(waited));
     }
     for refusal in &mut reported.refusals {
-        refusal.ago_us = refusal.ago_us.saturating_add(waited_us);
+        refusal.ago_us = refusal.ago_us.saturating_add(micros(waited));
     }
 }

@@ -96,7 +96,7 @@ impl Endpoint {
 
         // Gateways need a lower bound of the store's clock, and the store read its clock before
         // `at`.
-        let now = store_time.plus(age.as_micros() as u64);
+        let now = store_time.plus(age);
         Some(Applied { now, results: Vec::new(), standings: Vec::new(), incidents: Vec::new() })
     }
 
@@ -137,5 +137,5 @@ impl Endpoint {
 }
 
 fn round_trip(driver: &Driver) -> Duration {
-    Duration::from_micros(driver.round_trip_us())
+    driver.round_trip()
 }

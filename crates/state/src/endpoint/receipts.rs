@@ -7,9 +7,9 @@
 //! writes the receipts for many of them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::key::identity::framed_digest;
-use latchkey_core::time::MINUTE_US;
 use parking_lot::Mutex;
 
 use super::reports::Call;
@@ -18,7 +18,7 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// How long the store keeps a receipt. A copy that arrives later, because its gateway was cut off,
 /// counts again.
-const RECEIPT_KEPT_US: u64 = 15 * MINUTE_US;
+const RECEIPT_KEPT: Duration = Duration::from_mins(15);
 
 /// The most bytes of waiting calls, as they were sent. Gateways keep further calls.
 const BYTES_MAX: usize = 16 << 20;
@@ -83,7 +83,7 @@ impl Receipts {
         driver: &Driver,
         names: &[Name],
     ) -> Vec<Result<Call, StoreError>> {
-        let kept = Kept::Until(driver.moment().now.plus(RECEIPT_KEPT_US));
+        let kept = Kept::Until(driver.moment().now.plus(RECEIPT_KEPT));
         let mut receipts = Vec::new();
         for name in names {
             if let Some(receipt) = self.receipt(name) {

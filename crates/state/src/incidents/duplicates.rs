@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use latchkey_core::time::DAY_US;
+use latchkey_core::time::{DAY, StoreTime};
 use latchkey_core::transition::duplicates::Cause;
 use parking_lot::Mutex;
 use tracing::{error, warn};
@@ -38,7 +38,7 @@ pub struct ListedDuplicate {
     /// The suspected duplicate's name in the store.
     pub name: Name,
     /// When the suspected duplicate occurred, in µs, as encoded in its storage name.
-    pub at_us: u64,
+    pub at: StoreTime,
     /// The suspected duplicate, unless its stored value is damaged or a newer version wrote it.
     pub duplicate: Option<Duplicate>,
 }
@@ -181,7 +181,7 @@ impl Duplicates {
         for (name, text) in texts {
             if list.has(name) {
                 let duplicate = serde_json::from_str(&text).ok();
-                page.push(ListedDuplicate { name, at_us: time_in_name(name), duplicate });
+                page.push(ListedDuplicate { name, at: StoreTime(time_in_name(name)), duplicate });
             }
         }
         Ok(page)
@@ -215,22 +215,22 @@ impl Duplicates {
         self.table().update_all(names, add_check).await.into_iter().collect()
     }
 
-    /// Deletes some of the suspected duplicates from before `oldest_us`. The next call deletes
+    /// Deletes some of the suspected duplicates from before `oldest`. The next call deletes
     /// more.
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn trim(&self, oldest_us: u64) -> Result<(), StoreError> {
+    pub async fn trim(&self, oldest: StoreTime) -> Result<(), StoreError> {
         for list in [List::Suspected, List::AfterRelease, List::Sessions] {
-            self.trim_list(list, oldest_us).await?;
+            self.trim_list(list, oldest).await?;
         }
         Ok(())
     }
 
-    /// Deletes up to [`CHUNK`] entries of `list` from before `oldest_us`.
-    async fn trim_list(&self, list: List, oldest_us: u64) -> Result<(), StoreError> {
+    /// Deletes up to [`CHUNK`] entries of `list` from before `oldest`.
+    async fn trim_list(&self, list: List, oldest: StoreTime) -> Result<(), StoreError> {
         let store = &self.side_data.store;
-        let old = store.list(Collection::Duplicates, Some(list.before(oldest_us)), CHUNK).await?;
+        let old = store.list(Collection::Duplicates, Some(list.before(oldest)), CHUNK).await?;
 
         let mut deletions = Vec::new();
         for (name, value) in old {
@@ -261,8 +261,7 @@ impl Duplicates {
 
         let name = duplicate.name();
         let now = self.side_data.moment().now;
-        let share =
-            Share { namespace: &duplicate.namespace, rule: &duplicate.rule, lifetime_us: DAY_US };
+        let share = Share { namespace: &duplicate.namespace, rule: &duplicate.rule, lifetime: DAY };
         let (allowances, notice) = match duplicate.list() {
             List::Sessions => (&self.session_quota, Cause::SessionLimit),
             List::Suspected | List::AfterRelease => {

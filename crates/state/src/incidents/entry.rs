@@ -13,6 +13,7 @@
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::duplicates::{Cause, Finding};
 use latchkey_core::transition::session;
 use serde::{Deserialize, Serialize};
@@ -39,13 +40,13 @@ pub enum List {
 
 impl List {
     /// The cursor from which this list, sorted latest first, returns only duplicates from before
-    /// `end_us`.
+    /// `end`.
     #[must_use]
-    pub fn before(self, end_us: u64) -> Name {
-        // The highest name with this time, so that the cursor skips all entries of `end_us` too.
+    pub fn before(self, end: StoreTime) -> Name {
+        // The highest name with this time, so that the cursor skips all entries of `end` too.
         let mut name = [0xff; 32];
         name[0] = self as u8;
-        name[1..9].copy_from_slice(&(!end_us).to_be_bytes());
+        name[1..9].copy_from_slice(&(!end.0).to_be_bytes());
         Name(name)
     }
 
@@ -81,10 +82,10 @@ pub struct Duplicate {
     /// In a session: the id of the request whose outcome is unknown, if a success has followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_request_id: Option<String>,
-    /// When the key was first used, or when the session's earlier request began, in µs.
-    pub created_at_us: u64,
-    /// When the second attempt began, or when the upstream's late response arrived, in µs.
-    pub at_us: u64,
+    /// When the key was first used, or when the session's earlier request began.
+    pub created_at_us: StoreTime,
+    /// When the second attempt began, or when the upstream's late response arrived.
+    pub at_us: StoreTime,
     /// The attempt's fencing token, which rises with each attempt of the key.
     pub fence: u64,
     /// Why the request may have run twice.
@@ -112,8 +113,8 @@ pub struct Duplicate {
 pub struct Check {
     /// The operator.
     pub actor: String,
-    /// When the operator reviewed the suspected duplicate, in µs.
-    pub at_us: u64,
+    /// When the operator reviewed the suspected duplicate.
+    pub at_us: StoreTime,
     /// What the operator has found.
     pub note: String,
 }
@@ -136,8 +137,8 @@ impl Duplicate {
             upstream_key: record.loggable_upstream_key().to_owned(),
             request_id: subject.request_id.clone(),
             earlier_request_id: None,
-            created_at_us: record.created_at.0,
-            at_us: finding.at.0,
+            created_at_us: record.created_at,
+            at_us: finding.at,
             fence: finding.fence.0,
             cause: finding.cause,
             is_observed: record.is_observed(),
@@ -155,7 +156,7 @@ impl Duplicate {
             request_id: entry.request_id,
             earlier_request_id: entry.earlier_request_id,
             // In a session, the fence is the time at which the earlier request began.
-            created_at_us: entry.finding.fence.0,
+            created_at_us: StoreTime(entry.finding.fence.0),
             is_withdrawn: entry.is_withdrawn,
             ..Self::new(identity, record, entry.finding)
         }
@@ -189,7 +190,8 @@ impl Duplicate {
 
         // Rebuild the entry that the earlier request got alone, to find its name. That entry has
         // the time at which the request began, which a session uses as its fence.
-        let single = Self { cause: Cause::SessionUnknown, at_us: self.fence, ..self.clone() };
+        let single =
+            Self { cause: Cause::SessionUnknown, at_us: StoreTime(self.fence), ..self.clone() };
         Some(single.name())
     }
 
@@ -225,7 +227,7 @@ pub fn name_of(id: &str) -> Option<Name> {
     Some(Name(name))
 }
 
-/// When the duplicate that is stored under `name` occurred, in µs.
+/// When the duplicate that is stored under `name` occurred.
 pub(super) fn time_in_name(name: Name) -> u64 {
     let mut inverted = [0; 8];
     inverted.copy_from_slice(&name.0[1..9]);

@@ -6,8 +6,9 @@
 //! fewer than a third of the results have does not.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use latchkey_core::time::{HOUR_US, StoreTime};
+use latchkey_core::time::StoreTime;
 
 const POINTS_OF_ERROR: u32 = 2;
 const POINTS_OF_RUN: u32 = 20;
@@ -16,8 +17,8 @@ const POINTS_OF_RUN: u32 = 20;
 /// even a long burst ends within this many other results.
 const POINTS_MAX: u32 = 40;
 
-/// The longest gap between two errors of one burst, in µs.
-pub(super) const GAP_MAX_US: u64 = HOUR_US;
+/// The longest gap between two errors of one burst.
+pub(super) const GAP_MAX: Duration = Duration::from_hours(1);
 
 /// The most pairs of a rule and a status that are watched for error bursts at once.
 const WATCHED_MAX: usize = 256;
@@ -60,7 +61,7 @@ impl ErrorRuns {
             if is_same_rule && Some(key.status) != error {
                 watched.points -= 1;
             }
-            watched.points > 0 && now.since(watched.last_at) <= GAP_MAX_US
+            watched.points > 0 && now.since(watched.last_at) <= GAP_MAX
         });
 
         let Some(status) = error else { return 0 };

@@ -6,8 +6,9 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use latchkey_core::time::{DAY_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observation;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -26,7 +27,7 @@ const NAMESPACES_MAX: usize = 256;
 
 /// How long a refused webhook stays in the list: a week, so that Friday night's are still there
 /// after a holiday.
-const LISTED_US: u64 = 7 * DAY_US;
+const LISTED: Duration = Duration::from_hours(7 * 24);
 
 /// The webhook events that gateways have refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,8 +55,8 @@ pub struct Refused {
     pub request_id: String,
     /// How many deliveries of the webhook were refused.
     pub deliveries: u64,
-    /// When the webhook's last delivery was refused, in µs.
-    pub last_at_us: u64,
+    /// When the webhook's last delivery was refused.
+    pub last_at_us: StoreTime,
 }
 
 impl Refused {
@@ -143,7 +144,7 @@ impl Refusals {
             request: report.request.clone(),
             request_id: report.request_id.clone(),
             deliveries: earlier_deliveries + 1,
-            last_at_us: now.0.saturating_sub(report.ago_us),
+            last_at_us: StoreTime(now.0.saturating_sub(report.ago_us)),
         };
         self.events.insert(0, event);
     }
@@ -161,7 +162,7 @@ impl Refusals {
     /// Drops old and surplus events from the list of refused webhooks. Each pair of rule and reason
     /// gets an equal share of the list, so a flood of one pair cannot hide another.
     fn trim(&mut self, now: StoreTime) {
-        self.events.retain(|event| now.0.saturating_sub(event.last_at_us) <= LISTED_US);
+        self.events.retain(|event| now.since(event.last_at_us) <= LISTED);
         self.events.sort_by_key(|event| Reverse(event.last_at_us));
 
         // Rank each event among those with its rule and reason. The latest one has rank 1.
@@ -182,6 +183,8 @@ impl Refusals {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::time::micros;
+
     use super::*;
 
     fn refuse(list: &mut Refusals, id: u64, reason: &str, at_us: u64) {
@@ -209,7 +212,7 @@ mod tests {
     fn the_details_of_a_refused_webhook_expire_after_a_week_but_it_stays_in_the_totals() {
         let mut list = Refusals::default();
         refuse(&mut list, 1, "key_missing", 1);
-        refuse(&mut list, 2, "key_missing", LISTED_US + 2);
+        refuse(&mut list, 2, "key_missing", micros(LISTED) + 2);
         assert_eq!((list.events.len(), list.counts["hooks"]["key_missing"]), (1, 2));
     }
 }

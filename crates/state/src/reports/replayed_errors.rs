@@ -9,13 +9,14 @@
 //! operator's decision to let the keys with that error run again.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::stored_error::is_error_or_redirect;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::error_runs::{ErrorRuns, GAP_MAX_US};
+use super::error_runs::{ErrorRuns, GAP_MAX};
 use crate::statistics::{Note, Width};
 use crate::tables::buffered::{Buffered, Mergeable};
 use crate::tables::dropped::Dropped;
@@ -26,7 +27,7 @@ use crate::{Driver, StoreError};
 pub const GROUPS_MAX: usize = 256;
 
 /// How long the replay count of a rule and status is kept after its last change.
-const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
+const KEPT: Duration = Duration::from_secs(Width::Minute.kept_s());
 
 /// For how many minutes a group says how often its status was stored.
 const STORED_MINUTES_MAX: usize = 15;
@@ -47,15 +48,15 @@ pub struct Replays {
     /// How many replays there were since `first_at_us`.
     pub count: u64,
     /// When the first replay was.
-    pub first_at_us: u64,
+    pub first_at_us: StoreTime,
     /// When the last replay was.
-    pub last_at_us: u64,
+    pub last_at_us: StoreTime,
     /// When an operator last let keys with this stored status run again, or 0.
-    pub rerun_at_us: u64,
+    pub rerun_at_us: StoreTime,
     /// How many requests got this error status in the latest burst of such errors.
     pub run: u64,
     /// When the last error of the latest burst was stored, or 0.
-    pub run_at_us: u64,
+    pub run_at_us: StoreTime,
     /// How many requests got this error status, by the start of their minute in s. It has only the
     /// latest minutes with such an error.
     pub stored: BTreeMap<u64, u64>,
@@ -75,8 +76,12 @@ impl Replays {
     }
 
     fn changed_at(&self) -> StoreTime {
-        let stored_at_us = self.stored.keys().last().map_or(0, |start_s| start_s * SECOND_US);
-        StoreTime(self.last_at_us.max(self.rerun_at_us).max(self.run_at_us).max(stored_at_us))
+        let stored_at = self
+            .stored
+            .keys()
+            .last()
+            .map_or(StoreTime(0), |start_s| StoreTime::from_unix_s(*start_s));
+        self.last_at_us.max(self.rerun_at_us).max(self.run_at_us).max(stored_at)
     }
 
     /// Merges `later`, a newer update of the same group, into these counts.
@@ -89,7 +94,7 @@ impl Replays {
         self.last_at_us = self.last_at_us.max(later.last_at_us);
 
         // A long gap ends a burst. So does an operator who lets the keys run again.
-        let follows_gap = later.run_at_us > self.run_at_us.saturating_add(GAP_MAX_US);
+        let follows_gap = later.run_at_us > self.run_at_us.plus(GAP_MAX);
         let follows_rerun = later.run > 0 && self.rerun_at_us > self.run_at_us;
         if follows_gap || follows_rerun {
             self.run = 0;
@@ -132,14 +137,14 @@ impl Mergeable for Groups {
     const KIND: &str = "replayed errors";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
-        self.0.retain(|group| now.since(group.changed_at()) <= KEPT_US);
+        self.0.retain(|group| now.since(group.changed_at()) <= KEPT);
         for group in &later.0 {
             self.add(group);
         }
     }
 
     fn until(&self, now: StoreTime) -> StoreTime {
-        now.plus(KEPT_US)
+        now.plus(KEPT)
     }
 
     /// How long changes gather in memory before they are written to the store.
@@ -169,8 +174,8 @@ impl ReplayedErrors {
 
             let replay = Replays {
                 count: 1,
-                first_at_us: now.0,
-                last_at_us: now.0,
+                first_at_us: now,
+                last_at_us: now,
                 ..Replays::empty(&who.namespace, &who.rule, status)
             };
             self.groups.add(ONLY_LIST, now, |groups| groups.add(&replay));
@@ -186,8 +191,8 @@ impl ReplayedErrors {
 
             let errors = Replays {
                 run: errors_in_burst,
-                run_at_us: if errors_in_burst > 0 { now.0 } else { 0 },
-                stored: BTreeMap::from([(Width::Minute.start(now.0 / SECOND_US), 1)]),
+                run_at_us: if errors_in_burst > 0 { now } else { StoreTime(0) },
+                stored: BTreeMap::from([(Width::Minute.start(now.unix_s()), 1)]),
                 ..Replays::empty(&who.namespace, &who.rule, status)
             };
             self.groups.add(ONLY_LIST, now, |groups| groups.add(&errors));
@@ -197,7 +202,7 @@ impl ReplayedErrors {
     /// Records that an operator has let the keys of `rule` that stored the error `status` run
     /// again.
     pub fn note_rerun(&self, now: StoreTime, namespace: &str, rule: &str, status: u16) {
-        let rerun = Replays { rerun_at_us: now.0, ..Replays::empty(namespace, rule, status) };
+        let rerun = Replays { rerun_at_us: now, ..Replays::empty(namespace, rule, status) };
         self.groups.add(ONLY_LIST, now, |groups| groups.add(&rerun));
     }
 

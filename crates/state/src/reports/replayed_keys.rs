@@ -8,7 +8,7 @@
 //! reader leaves out those that ended before its key was first used.
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
 use crate::allowances::{Allowances, Share};
@@ -44,7 +44,7 @@ enum Source {
 struct Group {
     source: Source,
     count: u64,
-    last_at_us: u64,
+    last_at_us: StoreTime,
 }
 
 /// The replays under one identity, also those of earlier keys that had it.
@@ -53,7 +53,7 @@ struct Group {
 struct Entry {
     groups: Vec<Group>,
     /// The last replay's time plus its rule's retention.
-    until_us: u64,
+    until_us: StoreTime,
 }
 
 impl Entry {
@@ -76,9 +76,9 @@ impl Entry {
     fn since(&self, first_used_at: StoreTime) -> KeyReplays {
         let mut replays = KeyReplays::default();
         for group in &self.groups {
-            if group.last_at_us >= first_used_at.0 {
+            if group.last_at_us >= first_used_at {
                 replays.count = replays.count.saturating_add(group.count);
-                replays.last_at = replays.last_at.max(Some(StoreTime(group.last_at_us)));
+                replays.last_at = replays.last_at.max(Some(group.last_at_us));
             }
         }
         replays
@@ -96,7 +96,7 @@ impl Mergeable for Entry {
     }
 
     fn until(&self, _: StoreTime) -> StoreTime {
-        StoreTime(self.until_us)
+        self.until_us
     }
 
     /// How long changes gather in memory before they are written to the store.
@@ -123,10 +123,10 @@ impl ReplayedKeys {
                 continue;
             }
 
-            let source = salt.map_or(Source::Second(now.0 / SECOND_US), Source::Outcome);
+            let source = salt.map_or(Source::Second(now.unix_s()), Source::Outcome);
             self.entries.add(&who.identity.0, now, |entry| {
-                entry.add(Group { source, count: 1, last_at_us: now.0 });
-                entry.until_us = entry.until_us.max(now.plus(who.ttl_us).0);
+                entry.add(Group { source, count: 1, last_at_us: now });
+                entry.until_us = entry.until_us.max(now.plus(who.ttl));
             });
         }
     }
@@ -136,7 +136,7 @@ impl ReplayedKeys {
     fn may_count(&self, now: StoreTime, who: &Who) -> bool {
         let Some(limits) = who.unauthenticated else { return true };
 
-        let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us: who.ttl_us };
+        let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime: who.ttl };
         self.unauthenticated_quota.admit(share, &who.identity.0, limits.keys_max, now)
     }
 
@@ -165,19 +165,22 @@ impl ReplayedKeys {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::time::SECOND;
+    use latchkey_core::time::micros;
+
     use super::*;
 
     #[test]
     fn a_full_entry_keeps_its_sum_and_gives_a_later_key_none_of_it() {
         let mut entry = Entry::default();
         for second in 1..=100 {
-            let last_at_us = second * SECOND_US;
+            let last_at_us = StoreTime::from_unix_s(second);
             entry.add(Group { source: Source::Second(second), count: 2, last_at_us });
         }
 
         assert_eq!(entry.groups.len(), GROUPS_MAX);
-        let last_at = Some(StoreTime(100 * SECOND_US));
+        let last_at = Some(StoreTime(micros(100 * SECOND)));
         assert_eq!(entry.since(StoreTime(0)), KeyReplays { count: 200, last_at });
-        assert_eq!(entry.since(StoreTime(98 * SECOND_US)), KeyReplays { count: 6, last_at });
+        assert_eq!(entry.since(StoreTime(micros(98 * SECOND))), KeyReplays { count: 6, last_at });
     }
 }

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::time::{DAY_US, HOUR_US, StoreTime};
+use latchkey_core::time::{DAY, HOUR_S, StoreTime};
 use latchkey_core::transition::stored_error::is_error_or_redirect;
 use serde::{Deserialize, Serialize};
 
@@ -27,9 +27,9 @@ pub struct Tally {
     /// How many.
     pub count: u64,
     /// When the first was stored.
-    pub first_at_us: u64,
+    pub first_at_us: StoreTime,
     /// When the last was stored.
-    pub last_at_us: u64,
+    pub last_at_us: StoreTime,
 }
 
 impl Tally {
@@ -69,11 +69,11 @@ impl StoredStatus {
 
     /// Adds a `tally` that lies within one hour.
     fn add(&mut self, tally: Tally) {
-        let hour = self.hours.entry(tally.last_at_us / HOUR_US);
+        let hour = self.hours.entry(tally.last_at_us.unix_s() / HOUR_S);
         hour.and_modify(|earlier| *earlier = earlier.plus(tally)).or_insert(tally);
     }
 
-    fn last_at_us(&self) -> Option<u64> {
+    fn last_at(&self) -> Option<StoreTime> {
         self.hours.values().last().map(|tally| tally.last_at_us)
     }
 }
@@ -93,7 +93,7 @@ impl Groups {
         }
 
         if self.0.len() >= GROUPS_MAX {
-            self.0.sort_by_key(StoredStatus::last_at_us);
+            self.0.sort_by_key(StoredStatus::last_at);
             self.0.remove(0);
         }
         let (namespace, rule) = (namespace.to_owned(), rule.to_owned());
@@ -114,13 +114,13 @@ impl Mergeable for Groups {
         }
 
         for group in &mut self.0 {
-            group.hours.retain(|_, tally| now.since(StoreTime(tally.last_at_us)) <= DAY_US);
+            group.hours.retain(|_, tally| now.since(tally.last_at_us) <= DAY);
         }
         self.0.retain(|group| !group.hours.is_empty());
     }
 
     fn until(&self, now: StoreTime) -> StoreTime {
-        now.plus(DAY_US)
+        now.plus(DAY)
     }
 
     /// How long changes gather in memory before they are written to the store.
@@ -140,7 +140,7 @@ impl StoredErrorCounts {
     /// Counts the stored errors and redirects among `notes`, the operations that this server has
     /// just answered.
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
-        let one = Tally { count: 1, first_at_us: now.0, last_at_us: now.0 };
+        let one = Tally { count: 1, first_at_us: now, last_at_us: now };
         for who in notes.iter().filter_map(Note::completion) {
             if let Some(status) = who.status_for_retries
                 && is_error_or_redirect(status)

@@ -16,8 +16,9 @@ mod successes;
 mod terms;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use latchkey_core::time::{HOUR_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
 use crate::StoreError;
@@ -41,10 +42,10 @@ const SORTED_AT_ONCE: usize = 256;
 /// have expired.
 const SWEPT_AT_ONCE: usize = 2;
 
-/// The most replayed keys that a server adds to the search index within [`REPLAYED_PERIOD_US`].
+/// The most replayed keys that a server adds to the search index within [`REPLAYED_PERIOD`].
 /// Without a limit, clients could fill the store with retries.
 const REPLAYED_MAX: usize = 50_000;
-const REPLAYED_PERIOD_US: u64 = HOUR_US;
+const REPLAYED_PERIOD: Duration = Duration::from_hours(1);
 
 /// The search index of completed keys.
 ///
@@ -67,7 +68,7 @@ struct Replayed {
     keys: BTreeSet<Item>,
     /// Until this time, a full set of `keys` is not cleared, and so no further replayed key is
     /// indexed.
-    kept_until_us: u64,
+    kept_until: StoreTime,
 }
 
 impl SearchIndex {
@@ -95,13 +96,13 @@ impl SearchIndex {
 
         let mut replayed = self.replayed.lock();
         if replayed.keys.len() >= REPLAYED_MAX {
-            if now.0 < replayed.kept_until_us {
+            if now < replayed.kept_until {
                 return;
             }
             replayed.keys.clear();
         }
         if replayed.keys.is_empty() {
-            replayed.kept_until_us = now.plus(REPLAYED_PERIOD_US).0;
+            replayed.kept_until = now.plus(REPLAYED_PERIOD);
         }
 
         if replayed.keys.insert(*first_term) {
@@ -198,6 +199,8 @@ impl SearchIndex {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::time::micros;
+
     use std::sync::Arc;
 
     use super::*;
@@ -216,7 +219,7 @@ mod tests {
         };
         (0..=REPLAYED_MAX).for_each(|key| replay(key, 0));
         assert_eq!(index.unwritten.lock().items().len(), REPLAYED_MAX);
-        replay(REPLAYED_MAX, REPLAYED_PERIOD_US);
+        replay(REPLAYED_MAX, micros(REPLAYED_PERIOD));
         assert_eq!(index.unwritten.lock().items().len(), REPLAYED_MAX + 1);
     }
 }

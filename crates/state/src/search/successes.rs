@@ -92,7 +92,7 @@ impl IndexedSuccess {
             rule: short_digest(&record.subject.rule),
             at: record.changed_at,
         };
-        let until = record.changed_at.plus(record.terms.held_ttl_us);
+        let until = record.changed_at.plus(record.terms.held_ttl);
         Some(Self { term, bytes: success.to_bytes(), until })
     }
 }

@@ -8,12 +8,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::{HOUR, StoreTime};
 use serde::{Deserialize, Serialize};
 
 use super::counted::{Count, Counted};
 use super::{NO_RULE, Names, OTHERS, PAIRS_MAX, Statistic, Width, seconds};
-use crate::collections::HOURS_KEPT_US;
+use crate::collections::HOURS_KEPT;
 use crate::tables::buffered::{Mergeable, read_stored};
 use crate::{Collection, Driver, StoreError};
 
@@ -120,7 +120,7 @@ impl Mergeable for Hour {
     }
 
     fn until(&self, now: StoreTime) -> StoreTime {
-        now.plus(HOURS_KEPT_US + Width::Hour.seconds() * SECOND_US)
+        now.plus(HOURS_KEPT + HOUR)
     }
 
     /// How long changes gather in memory before they are written to the store.

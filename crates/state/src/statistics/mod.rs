@@ -27,11 +27,11 @@ mod tests;
 
 use std::time::Duration;
 
-use latchkey_core::time::{HOUR_S, MINUTE_S, SECOND_US, StoreTime};
+use latchkey_core::time::{HOUR_S, MINUTE_S, StoreTime};
 pub use latchkey_statistics::{RequestResult, Statistic};
 pub use results::RuleTotals;
 
-use crate::collections::{HOURS_KEPT_US, STATISTICS_KEPT_US};
+use crate::collections::{HOURS_KEPT, STATISTICS_KEPT};
 
 pub use crate::incidents::{NO_RULE, RULES_MAX};
 pub use counted::Counted;
@@ -105,8 +105,8 @@ impl Width {
     pub const fn kept_s(self) -> u64 {
         match self {
             Self::TenSeconds => HOUR_S,
-            Self::Minute => STATISTICS_KEPT_US / SECOND_US,
-            Self::Hour => HOURS_KEPT_US / SECOND_US,
+            Self::Minute => STATISTICS_KEPT.as_secs(),
+            Self::Hour => HOURS_KEPT.as_secs(),
         }
     }
 
@@ -125,5 +125,5 @@ impl Width {
 
 /// `time` in s.
 pub(crate) const fn seconds(time: StoreTime) -> u64 {
-    time.0 / SECOND_US
+    time.unix_s()
 }

@@ -5,6 +5,8 @@
 //! later sends `Complete` with a final outcome, or `Fail` without one. The server extracts a
 //! [`CountedOperation`] before it applies the operation, and makes the note from the reply.
 
+use std::time::Duration;
+
 use latchkey_core::budget::Scope;
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::key::identity::Identity;
@@ -57,9 +59,9 @@ pub(crate) struct Who {
     pub(crate) request: String,
     pub(crate) request_id: String,
     /// How long the rule keeps a key.
-    pub(crate) ttl_us: u64,
+    pub(crate) ttl: Duration,
     /// How long the rule keeps a key that is held for an unknown outcome.
-    pub(crate) held_ttl_us: u64,
+    pub(crate) held_ttl: Duration,
     /// The rule's limits, if the sender may be unauthenticated.
     pub(crate) unauthenticated: Option<Strangers>,
     /// The status of a final error other than a declined payment, or of an attempt that was not
@@ -137,8 +139,8 @@ impl CountedOperation {
             label: label.clone(),
             request: request.clone(),
             request_id: request_id.clone(),
-            ttl_us: claim.terms.ttl_us,
-            held_ttl_us: claim.terms.held_ttl_us,
+            ttl: claim.terms.ttl,
+            held_ttl: claim.terms.held_ttl,
             unauthenticated: claim.terms.strangers,
             ..Who::of(identity, &claim.subject)
         })
@@ -256,8 +258,8 @@ impl Who {
             label: String::new(),
             request: String::new(),
             request_id: String::new(),
-            ttl_us: 0,
-            held_ttl_us: 0,
+            ttl: Duration::ZERO,
+            held_ttl: Duration::ZERO,
             unauthenticated: None,
             error_status: None,
             status_for_retries: None,

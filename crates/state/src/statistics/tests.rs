@@ -18,7 +18,7 @@ use crate::{Collection, Driver, Store, StoreClock};
 
 /// When the test clock starts, in Unix seconds. It is on a minute boundary.
 const START: u64 = 1_800_000_000;
-const LEASE_US: u64 = 15_000_000;
+const LEASE: Duration = Duration::from_secs(15);
 
 /// A driver over a faulty store, at the time [`START`].
 struct World {
@@ -62,9 +62,9 @@ fn terms() -> Terms {
     Terms {
         on_ambiguous: OnAmbiguous::Hold,
         attempts_max: 3,
-        lease_us: LEASE_US,
-        ttl_us: 60_000_000,
-        held_ttl_us: 60_000_000,
+        lease: LEASE,
+        ttl: Duration::from_mins(1),
+        held_ttl: Duration::from_mins(1),
         strangers: None,
         derives_key: None,
         second_person: false,
@@ -92,7 +92,7 @@ fn claim(rule: &str, client: &str) -> Operation {
         gateway: "edge-1".into(),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,
@@ -130,7 +130,7 @@ fn fail() -> Operation {
         fingerprint: None,
         kind: FailKind::NeverSent,
         status: None,
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: subject("payments", "acme"),
         timing: Timing::InTime,
     }))
@@ -146,7 +146,7 @@ fn claimed(attempt: u32, repeated: bool) -> Reply {
         may_meet_open_call: false,
         earlier_may_have_acted: false,
         repeated,
-        lease_left_us: LEASE_US - 1,
+        lease_left: LEASE - Duration::from_micros(1),
         candidate,
         terms,
     })
@@ -167,16 +167,25 @@ fn replay(statistics: &Statistics, at_s: u64, clients: &[(&str, &str)]) {
 #[test]
 fn each_reply_to_an_operation_counts_under_at_most_one_statistic() {
     let refused = |verdict| Reply::NotClaimed(verdict);
-    let denied = Denied { quota: 1, after_us: 1 };
+    let denied = Denied { quota: 1, after: Duration::from_micros(1) };
     let over = Verdict::OverBudget { scope: Scope::Rule, denied, window_s: 10 };
     let claims = [
         (claimed(1, false), Some(Statistic::FirstExecutions)),
         (claimed(2, false), Some(Statistic::ReExecutions)),
         (claimed(1, true), None),
         (refused(Verdict::Completed(outcome())), Some(Statistic::Replays)),
-        (refused(Verdict::InProgress { age_us: 1, lease_left_us: 1 }), Some(Statistic::Conflicts)),
+        (
+            refused(Verdict::InProgress {
+                age: Duration::from_micros(1),
+                lease_left: Duration::from_micros(1),
+            }),
+            Some(Statistic::Conflicts),
+        ),
         (refused(Verdict::Mismatch(Vec::new())), Some(Statistic::Mismatches)),
-        (refused(Verdict::RetryLater { after_us: 1 }), Some(Statistic::RetryLater)),
+        (
+            refused(Verdict::RetryLater { after: Duration::from_micros(1) }),
+            Some(Statistic::RetryLater),
+        ),
         (refused(Verdict::Held { last_status: None }), Some(Statistic::Held)),
         (
             refused(Verdict::Asking { last_status: None, has_open_call: false }),
@@ -221,7 +230,7 @@ async fn a_batch_is_counted_by_rule_client_and_latency() {
         note(&fail(), &Reply::Reported),
         note(
             &operation(FilterEvent::Renew(ticket("r", "a"))),
-            &Reply::Renewed { lease_left_us: 1 },
+            &Reply::Renewed { lease_left: Duration::from_micros(1) },
         ),
     ];
     statistics.note(StoreTime(START * 1_000_000), Duration::from_millis(3), &notes);

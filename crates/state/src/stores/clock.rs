@@ -39,9 +39,7 @@ impl StoreClock {
     #[must_use]
     pub fn now(&self) -> StoreTime {
         match self {
-            Self::System(start, since) => {
-                start.plus(u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX))
-            }
+            Self::System(start, since) => start.plus(since.elapsed()),
             Self::Manual(now) => StoreTime(now.load(Ordering::SeqCst)),
         }
     }

@@ -8,7 +8,7 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
-use super::{KEPT_LONGER_US, Step};
+use super::{KEPT_LONGER, Step};
 use crate::{
     Addition, Answers, Change, Collection, Dropped, Kept, Name, Store, StoreClock, StoreError,
     SwapResult, Swapped, Value, Write,
@@ -144,5 +144,5 @@ impl Store for MemoryStore {
 }
 
 fn may_be_dropped(kept: Kept, now: StoreTime) -> bool {
-    matches!(kept, Kept::Until(end) if now > end.plus(KEPT_LONGER_US))
+    matches!(kept, Kept::Until(end) if now > end.plus(KEPT_LONGER))
 }

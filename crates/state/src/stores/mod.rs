@@ -8,7 +8,7 @@
 //! 3. A write cannot appear after its `void_after`, by the store's own clock. A swap waits for
 //!    writes in progress on the same name, except with [`Change::Read`].
 //! 4. Nothing is sent twice. A request that was sent before a failover never runs after it.
-//! 5. Only entries with an expiry time are dropped, at the earliest [`KEPT_LONGER_US`] after it.
+//! 5. Only entries with an expiry time are dropped, at the earliest [`KEPT_LONGER`] after it.
 //! 6. The clock runs at normal speed.
 
 pub mod clock;
@@ -29,12 +29,13 @@ mod tls_client;
 pub mod url;
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use latchkey_core::data_loss::Evictions;
-use latchkey_core::network::{LARGE_BYTES, WRITE_LIVES_US};
+use latchkey_core::network::{LARGE_BYTES, WRITE_LIVES};
 use latchkey_core::record::counter::Counts;
-use latchkey_core::time::{MINUTE_US, StoreTime};
+use latchkey_core::time::StoreTime;
 
 pub use crate::collections::Collection;
 use network::TimeLimit;
@@ -45,9 +46,9 @@ pub use risks::StoreRisk;
 pub(crate) use step::Step;
 pub use step::{Dropped, STEP_BYTES};
 
-/// How long an entry stays after its expiry time, in µs. This margin exceeds the clock skew between
+/// How long an entry stays after its expiry time. This margin exceeds the clock skew between
 /// servers.
-pub const KEPT_LONGER_US: u64 = MINUTE_US;
+pub const KEPT_LONGER: Duration = Duration::from_mins(1);
 
 /// The [`Write::void_after`] of a write that may arrive at any time. No clock passes this time, so
 /// a store compares it like any other deadline.
@@ -502,14 +503,14 @@ impl Write {
     }
 
     /// A write of `change`, which the caller chose at `now`. The write's deadline is
-    /// [`WRITE_LIVES_US`] later.
+    /// [`WRITE_LIVES`] later.
     pub(crate) fn decided_at(
         now: StoreTime,
         name: Name,
         expected: Option<Version>,
         change: Change,
     ) -> Self {
-        Self { change, void_after: now.plus(WRITE_LIVES_US), ..Self::check(name, expected) }
+        Self { change, void_after: now.plus(WRITE_LIVES), ..Self::check(name, expected) }
     }
 
     /// Reads an entry, unless it has the `known` version. No store writes anything for this.

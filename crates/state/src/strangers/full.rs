@@ -9,11 +9,12 @@
 //! delivery would run again. So a rule that is *full* of them refuses new events instead.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use latchkey_core::operation::Claim;
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::retention::strangers::Leftover;
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use tracing::{info, warn};
 
 use super::Strangers;
@@ -23,8 +24,8 @@ use crate::formats::records::VersionedRecord;
 use crate::{Name, StoreError};
 
 /// How often a rule's webhook events with an unknown outcome are recounted while they are at their
-/// limit, in µs. Counting reads all of their records.
-const RECOUNT_INTERVAL_US: u64 = 5 * SECOND_US;
+/// limit. Counting reads all of their records.
+const RECOUNT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The storage name and version of each webhook event whose record has changed or expired since it
 /// was queued for eviction.
@@ -66,7 +67,7 @@ impl Strangers {
     /// Whether a recent count found this queue of webhook events with an unknown outcome at its
     /// limit.
     pub(super) fn was_just_full(&self, id: QueueId, now: StoreTime) -> bool {
-        self.lock().full.get(&id).is_some_and(|count| now.since(count.at) < RECOUNT_INTERVAL_US)
+        self.lock().full.get(&id).is_some_and(|count| now.since(count.at) < RECOUNT_INTERVAL)
     }
 
     /// Records whether a rule's queue of webhook events with an unknown outcome is at its limit.

@@ -25,20 +25,21 @@ mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
 use latchkey_core::operation::Claim;
 use latchkey_core::record::Record;
-use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT_US};
+use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::names::STRANGERS_PLACEHOLDER_REST_US;
+use latchkey_core::transition::names::STRANGERS_PLACEHOLDER_REST;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::allowances::{Allowances, Share};
 use crate::incidents::{NO_RULE, RULES_MAX};
 use crate::labels::Labels;
-use crate::stores::KEPT_LONGER_US;
+use crate::stores::KEPT_LONGER;
 use crate::tables::dropped::Dropped;
 use crate::tables::side_data::SideData;
 use crate::tables::write_buffer::{ItemCount, WriteBuffer};
@@ -53,8 +54,8 @@ const UNWRITTEN_MAX: usize = 200_000;
 /// queue's limit.
 const GROWTH_DIVISOR: usize = 20;
 
-/// How long after a key's expiry its record has surely left the store, in µs.
-const GONE_US: u64 = 2 * KEPT_LONGER_US;
+/// How long after a key's expiry its record has surely left the store.
+const GONE: Duration = KEPT_LONGER.saturating_mul(2);
 
 /// How many keys of unauthenticated senders this server has evicted, for one rule and one kind of
 /// key, to keep their number within its limit.
@@ -163,8 +164,8 @@ impl Strangers {
         let item = Item {
             name: name.0.to_vec(),
             version: version.0,
-            droppable_from_us: now.plus(STRANGERS_PLACEHOLDER_REST_US).0,
-            due_at_us: now.plus(REFUSED_KEPT_US + GONE_US).0,
+            droppable_from_us: now.plus(STRANGERS_PLACEHOLDER_REST).0,
+            due_at_us: now.plus(REFUSED_KEPT + GONE).0,
             keys: keys.into_iter().map(|key| key.0.to_vec()).collect(),
             label: None,
         };
@@ -187,7 +188,7 @@ impl Strangers {
         let share = Share {
             namespace: &record.subject.namespace,
             rule: &record.subject.rule,
-            lifetime_us: record.expires_at().since(record.changed_at),
+            lifetime: record.expires_at().since(record.changed_at),
         };
         self.index_quota.admit(share, &name.0, limits.keys_max, record.changed_at)
     }

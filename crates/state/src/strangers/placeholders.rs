@@ -6,20 +6,21 @@
 //! goes back into the queue.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::record::{Record, State};
-use latchkey_core::retention::strangers::REFUSED_KEPT_US;
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::retention::strangers::REFUSED_KEPT;
+use latchkey_core::time::StoreTime;
 
 use super::queue::Item;
 use super::records::name_from;
 use super::trim::DequeuedItem;
-use super::{GONE_US, Strangers};
+use super::{GONE, Strangers};
 use crate::formats::records::VersionedRecord;
 use crate::{Change, Name, StoreError, Swapped, Version, Write};
 
-/// How long eviction waits at least before it rechecks a key pointer that was still needed, in µs.
-const PLACEHOLDER_PAUSE_US: u64 = 5 * SECOND_US;
+/// How long eviction waits at least before it rechecks a key pointer that was still needed.
+const PLACEHOLDER_PAUSE: Duration = Duration::from_secs(5);
 
 /// For how long a key still needs its pointer: a store entry that points to the key, as from an old
 /// namespace. The variants sort from the shortest use to the longest.
@@ -89,7 +90,7 @@ impl Strangers {
 /// A copy of `placeholder` for the queue. It leaves the queue at `due_at`, or earlier if the queue
 /// is too long, but not before a pause.
 fn to_check_again(placeholder: &DequeuedItem, due_at: StoreTime, now: StoreTime) -> DequeuedItem {
-    let droppable_from_us = now.plus(PLACEHOLDER_PAUSE_US).0;
+    let droppable_from_us = now.plus(PLACEHOLDER_PAUSE).0;
     let item = Item { droppable_from_us, due_at_us: due_at.0, ..placeholder.item.clone() };
     DequeuedItem { item, ..*placeholder }
 }
@@ -117,9 +118,9 @@ impl PlaceholderUse {
     fn by(record: &Record, now: StoreTime) -> Self {
         let is_running = matches!(record.state, State::InProgress { .. });
         if is_running && record.terms.strangers.is_some() {
-            Self::Until(now.plus(REFUSED_KEPT_US))
+            Self::Until(now.plus(REFUSED_KEPT))
         } else if record.leftover().is_some() {
-            Self::Until(record.expires_at().max(now).plus(GONE_US))
+            Self::Until(record.expires_at().max(now).plus(GONE))
         } else {
             Self::Lasting
         }

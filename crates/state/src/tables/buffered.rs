@@ -7,9 +7,10 @@
 //! approximate, and no decision about money may rest on them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::key::identity::framed_digest;
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -184,7 +185,7 @@ impl<T: Mergeable> Buffered<T> {
         let mut unwritten = self.unwritten.lock();
         let mut due = Vec::new();
         for (subject, Unwritten { since, value }) in unwritten.items() {
-            if is_last || now.since(*since) >= value.delay_s() * SECOND_US {
+            if is_last || now.since(*since) >= Duration::from_secs(value.delay_s()) {
                 due.push((*since, subject));
             }
         }

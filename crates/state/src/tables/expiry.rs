@@ -2,7 +2,7 @@
 //! and the expiry sweep share this code, so the sweep deletes only what reads already treat as
 //! missing.
 
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use serde_json::{Map, Value};
 
 use crate::collections::{End, ExpiryRule};
@@ -25,7 +25,7 @@ impl EntryEnd {
             ExpiryRule::SweptByField { ends, .. } => {
                 earliest_end(ends, text).map_or(Self::Unknown, Self::At)
             }
-            ExpiryRule::SweptByName { after_us } => Self::At(time_in_name(name).plus(after_us)),
+            ExpiryRule::SweptByName { after } => Self::At(time_in_name(name).plus(after)),
             ExpiryRule::Never
             | ExpiryRule::StoreDrops
             | ExpiryRule::SweptByHook { .. }
@@ -48,7 +48,7 @@ fn earliest_end(ends: &[End], text: &str) -> Option<StoreTime> {
     let mut earliest = StoreTime(u64::MAX);
     for end in ends {
         let time = StoreTime(fields.get(end.field)?.as_u64()?);
-        earliest = earliest.min(time.plus(end.after_us));
+        earliest = earliest.min(time.plus(end.after));
     }
     Some(earliest)
 }
@@ -56,13 +56,13 @@ fn earliest_end(ends: &[End], text: &str) -> Option<StoreTime> {
 /// The time that the first eight bytes of a name give, in seconds.
 pub(super) fn time_in_name(Name(name): Name) -> StoreTime {
     let seconds = name.first_chunk().map_or(0, |seconds| u64::from_be_bytes(*seconds));
-    StoreTime(seconds.saturating_mul(SECOND_US))
+    StoreTime::from_unix_s(seconds)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::collections::SESSION_IDLE_US;
+    use crate::collections::SESSION_IDLE;
 
     fn end_of_session(text: &str) -> EntryEnd {
         EntryEnd::of(Collection::Sessions, Name([0; 32]), text)
@@ -71,7 +71,7 @@ mod tests {
     #[test]
     fn a_stored_session_expires_at_its_earliest_deadline_even_if_a_signature_follows_its_json() {
         let idle = end_of_session("{\"ends_at_us\":9000000000,\"used_at_us\":5}\n0a1b");
-        assert_eq!(idle, EntryEnd::At(StoreTime(5 + SESSION_IDLE_US)));
+        assert_eq!(idle, EntryEnd::At(StoreTime(5).plus(SESSION_IDLE)));
         let over = end_of_session(r#"{"ends_at_us":7,"used_at_us":5}"#);
         assert_eq!(over, EntryEnd::At(StoreTime(7)));
     }

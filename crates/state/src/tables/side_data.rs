@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use latchkey_core::network::WRITE_LIVES_US;
+use latchkey_core::network::WRITE_LIVES;
 use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
@@ -338,7 +338,7 @@ impl Text {
             Self::Put(text, kept) => Change::Put(value(&text), kept),
             Self::Delete => Change::Delete,
         };
-        let void_after = now.plus(WRITE_LIVES_US);
+        let void_after = now.plus(WRITE_LIVES);
         Write { change, void_after, ..Write::check(name, None) }
     }
 }

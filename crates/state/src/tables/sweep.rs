@@ -6,6 +6,7 @@
 //! never deletes an entry that a newer version wrote.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -107,9 +108,7 @@ impl Sweep {
 
         match collection.expiry() {
             ExpiryRule::SweptByField { .. } => self.sweep_pages(collection, cursor).await,
-            ExpiryRule::SweptByName { after_us } => {
-                self.sweep_oldest(collection, cursor, after_us).await
-            }
+            ExpiryRule::SweptByName { after } => self.sweep_oldest(collection, cursor, after).await,
             ExpiryRule::SweptByHook { .. } => match self.hooks.get(&collection) {
                 Some(hook) => hook(round).await,
                 None => Ok(()),
@@ -146,13 +145,13 @@ impl Sweep {
         &self,
         collection: Collection,
         cursor: &mut Option<Name>,
-        after_us: u64,
+        after: Duration,
     ) -> Result<(), StoreError> {
         let page = self.side_data.listed_texts(collection, *cursor, OLDEST_PAGE).await?;
 
         let now = self.side_data.moment().now;
         let last_name = page.get(OLDEST_PAGE - 1).map(|last| last.name);
-        *cursor = last_name.filter(|name| time_in_name(*name).plus(after_us) <= now);
+        *cursor = last_name.filter(|name| time_in_name(*name).plus(after) <= now);
 
         self.delete_expired(collection, &page).await?;
         Ok(())

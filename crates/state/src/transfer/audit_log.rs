@@ -1,6 +1,8 @@
 //! Completes the audit log in a copy of a store that servers were writing to during the copy.
 
-use latchkey_core::time::MINUTE_US;
+use std::time::Duration;
+
+use latchkey_core::time::micros;
 
 use super::PAGE_SIZE;
 use crate::tables::Log;
@@ -8,7 +10,7 @@ use crate::{Collection, Entry, Kept, Store, StoreError};
 
 /// An entry of the audit log is covered by a signed block of the log's chain within this time, in
 /// µs.
-const BLOCK_DELAY_US: u64 = MINUTE_US;
+const BLOCK_DELAY: Duration = Duration::from_mins(1);
 
 /// The number of the latest block in the audit log's chain, or 0.
 ///
@@ -35,7 +37,7 @@ pub async fn log_since<E>(
     explain: impl Fn(StoreError) -> E,
 ) -> Result<(), E> {
     // The numbers of blocks and entries are times in µs.
-    let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
+    let earliest = block_number.saturating_sub(micros(BLOCK_DELAY));
 
     // Read the audit log's hash chain before its entries. A block is written after the entries that
     // it signs, so no copied block lacks its entries.

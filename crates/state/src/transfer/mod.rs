@@ -16,7 +16,7 @@ pub use filling::Filling;
 
 use std::time::Duration;
 
-use latchkey_core::data_loss::{Found, INTERVAL_US, Loss, StoreStamp};
+use latchkey_core::data_loss::{Found, INTERVAL, Loss, StoreStamp};
 use latchkey_core::record::Record;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
@@ -35,7 +35,7 @@ const PAGE_SIZE: usize = 256;
 
 /// If a store's recorded last write time does not change for this long, no server is using the
 /// store.
-const QUIET_PERIOD: Duration = Duration::from_micros(3 * INTERVAL_US);
+const QUIET_PERIOD: Duration = INTERVAL.saturating_mul(3);
 
 /// All entries of a store, page by page.
 pub struct Pages<'a> {
@@ -131,12 +131,12 @@ pub async fn whole_stamp(store: &dyn Store) -> Result<Option<StoreStamp>, StoreE
 /// If the store cannot be read.
 pub async fn is_served(store: &dyn Store) -> Result<bool, StoreError> {
     let before = stamps_of(store).await?;
-    let Some(last_write_us) = before.iter().map(|stamp| stamp.at_us).max() else {
+    let Some(last_write) = before.iter().map(|stamp| stamp.at_us).max() else {
         return Ok(false);
     };
 
     let now = store_time(store).await?;
-    let quiet_for = Duration::from_micros(now.since(StoreTime(last_write_us)));
+    let quiet_for = now.since(last_write);
     tokio::time::sleep(QUIET_PERIOD.saturating_sub(quiet_for)).await;
 
     Ok(stamps_of(store).await? != before)

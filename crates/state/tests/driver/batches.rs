@@ -1,10 +1,10 @@
 //! Batches: their operations apply in order, but not as one transaction.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{Operation, Reply, Verdict};
 
-use crate::support::{
-    LEASE_US, World, claim, claiming, completing, in_progress, response, scattered,
-};
+use crate::support::{LEASE, World, claim, claiming, completing, in_progress, response, scattered};
 
 #[tokio::test]
 async fn an_empty_batch_returns_the_stores_time() {
@@ -50,8 +50,8 @@ async fn operations_on_one_key_apply_in_their_order() {
     let mut next = || results.next().unwrap().unwrap();
     let Reply::Claimed(first) = next() else { panic!("the first claims key one") };
     assert!(matches!(next(), Reply::Claimed(_)));
-    assert_eq!(next(), Reply::NotClaimed(in_progress(0, LEASE_US)));
-    assert_eq!(next(), Reply::NotClaimed(in_progress(0, LEASE_US)));
+    assert_eq!(next(), Reply::NotClaimed(in_progress(Duration::ZERO, LEASE)));
+    assert_eq!(next(), Reply::NotClaimed(in_progress(Duration::ZERO, LEASE)));
     let again = latchkey_core::operation::Claimed { repeated: true, ..first.clone() };
     assert_eq!(next(), Reply::Claimed(again), "the first again");
 

@@ -1,6 +1,7 @@
 //! Retry budgets.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use latchkey_core::budget::{AccountId, Budget, Denied, Entry, Limits, Posted, Posting, Scope};
@@ -10,7 +11,7 @@ use latchkey_state::budgets::{Accounts, Budgets};
 use latchkey_state::faulty::Fault;
 use tokio::task::JoinSet;
 
-use crate::support::{SECOND_US, World, claim, claiming, fail, identity, in_time, subject};
+use crate::support::{SECOND, World, claim, claiming, fail, identity, in_time, subject};
 
 /// A retry budget of ten retries in ten seconds, plus one for every ten first executions.
 pub(crate) const LIMITS: Limits = Limits { ratio_permille: 100, min_per_s: 1, window_s: 10 };
@@ -52,7 +53,7 @@ async fn a_retry_budget_that_is_not_stored_yet_allows_only_its_minimum() {
     assert_eq!(accounts.post(vec![]).await, []);
     assert_eq!(post(&accounts, LIMITS, 0, Entry::Refund).await, Posted::Done);
     assert_eq!(left(&accounts, LIMITS).await, 10);
-    let denied = Denied { quota: 10, after_us: 10 * SECOND_US };
+    let denied = Denied { quota: 10, after: 10 * SECOND };
     assert_eq!(post(&accounts, LIMITS, 0, Entry::Withdraw).await, Posted::Denied(denied));
     assert_eq!(post(&accounts, LIMITS, 10, Entry::Withdraw).await, Posted::Done);
 }
@@ -82,10 +83,10 @@ async fn a_sweep_does_not_refill_a_retry_budget_before_its_window_ends() {
     let world = World::start().await;
     let accounts = accounts_of(&world);
     assert_eq!(left(&accounts, LIMITS).await, 10);
-    world.pass(9 * SECOND_US).await;
+    world.pass(9 * SECOND).await;
     world.driver().sweep(None, 1000).await.unwrap();
     assert_eq!(left(&accounts, LIMITS).await, 0);
-    world.pass(SECOND_US).await;
+    world.pass(SECOND).await;
     world.driver().sweep(None, 1000).await.unwrap();
     assert_eq!(left(&accounts, LIMITS).await, 10);
 }
@@ -162,16 +163,16 @@ async fn a_retry_over_the_clients_budget_leaves_the_record_and_the_rules_budget_
     for n in 4..=9 {
         let operation = claiming(identity(1), budgeted(n, LIMITS, TIGHT));
         let reply = apply(&budgets, vec![operation]).await.remove(0);
-        let denied = Denied { quota: 2, after_us: 2 * SECOND_US };
+        let denied = Denied { quota: 2, after: 2 * SECOND };
         assert_eq!(over_budget(&reply), Some((Scope::Client, denied, 2)), "{reply:?}");
     }
     assert_eq!(world.record(1).await, before);
     assert_eq!(left(&accounts_of(&world), LIMITS).await, 8, "the rule's");
-    world.pass(2 * SECOND_US).await;
+    world.pass(2 * SECOND).await;
     let reply = apply(&budgets, vec![claiming(identity(1), budgeted(10, LIMITS, TIGHT))]).await;
     let (scope, ..) = over_budget(&reply[0]).expect("nothing was left of the rule's");
     assert_eq!(scope, Scope::Rule);
-    world.pass(10 * SECOND_US).await;
+    world.pass(10 * SECOND).await;
     execute_and_fail(&budgets, 1, budgeted(11, LIMITS, TIGHT)).await;
 }
 
@@ -214,7 +215,7 @@ async fn a_first_execution_adds_to_the_retry_budget_once_even_if_its_claim_is_re
     let batch: Vec<_> =
         (1..=5).map(|key| claiming(identity(key), budgeted(key, earning, earning))).collect();
     apply(&budgets, batch.clone()).await;
-    world.pass(1).await;
+    world.pass(Duration::from_micros(1)).await;
     apply(&budgets, batch).await;
     budgets.flush().await.unwrap();
     budgets.flush().await.unwrap();

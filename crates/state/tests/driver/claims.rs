@@ -1,5 +1,7 @@
 //! The reply to a claim, in every state of its key.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Verdict,
 };
@@ -11,8 +13,8 @@ use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 
 use crate::support::{
-    LEASE_US, SECOND_US, World, candidate, claim, claim_under, execution, fail, identity,
-    in_progress, mismatched, response, subject, terms,
+    LEASE, SECOND, World, candidate, claim, claim_under, execution, fail, identity, in_progress,
+    mismatched, response, subject, terms,
 };
 
 #[tokio::test]
@@ -39,7 +41,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
         created_at: now,
         changed_at: now,
         history: History::default(),
-        state: State::InProgress { claimed_at: now, lease_until: now.plus(LEASE_US) },
+        state: State::InProgress { claimed_at: now, lease_until: now.plus(LEASE) },
         attempts: Attempts::default(),
         kept_until: StoreTime::default(),
         closed: 0,
@@ -53,12 +55,12 @@ async fn an_absent_key_is_claimed_and_recorded() {
 async fn a_claim_with_a_live_lease_is_granted_again_to_its_owner_and_refused_to_others() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
-    world.pass(4 * SECOND_US).await;
+    world.pass(4 * SECOND).await;
 
     let again = world.win(1, 1).await;
     assert_eq!(again, ticket);
-    let left = LEASE_US - 4 * SECOND_US;
-    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(in_progress(4 * SECOND_US, left)));
+    let left = LEASE - 4 * SECOND;
+    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(in_progress(4 * SECOND, left)));
     assert_eq!(world.record(1).await.unwrap().revision, 1);
 }
 
@@ -66,12 +68,12 @@ async fn a_claim_with_a_live_lease_is_granted_again_to_its_owner_and_refused_to_
 async fn a_claim_with_an_expired_lease_is_restarted_for_its_owner() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
 
     let Reply::Claimed(again) = world.claim(1, 1).await else { panic!("not claimed") };
     assert_eq!((again.fence, again.attempt), (ticket.fence, 1));
-    assert_eq!(again.lease_left_us, LEASE_US);
-    let refused = Reply::NotClaimed(in_progress(LEASE_US, LEASE_US));
+    assert_eq!(again.lease_left, LEASE);
+    let refused = Reply::NotClaimed(in_progress(LEASE, LEASE));
     assert_eq!(world.claim(1, 2).await, refused);
 }
 
@@ -79,9 +81,12 @@ async fn a_claim_with_an_expired_lease_is_restarted_for_its_owner() {
 async fn a_retry_takes_over_an_expired_lease_if_the_rule_reexecutes_unknown_outcomes() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
-    world.pass(LEASE_US - 1).await;
-    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(in_progress(LEASE_US - 1, 1)));
-    world.pass(1).await;
+    world.pass(LEASE - Duration::from_micros(1)).await;
+    assert_eq!(
+        world.claim(1, 2).await,
+        Reply::NotClaimed(in_progress(LEASE - Duration::from_micros(1), Duration::from_micros(1)))
+    );
+    world.pass(Duration::from_micros(1)).await;
 
     let second = world.win(1, 2).await;
     assert!(second.fence > first.fence);
@@ -92,7 +97,7 @@ async fn a_retry_takes_over_an_expired_lease_if_the_rule_reexecutes_unknown_outc
     assert_eq!(past, [(execution(1), true)]);
     let counts = world.counts().await;
     assert_eq!((counts.take_overs, counts.suspected_duplicates), (1, 1));
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(Verdict::Spent), "it claims once");
 }
 
@@ -100,7 +105,7 @@ async fn a_retry_takes_over_an_expired_lease_if_the_rule_reexecutes_unknown_outc
 async fn an_expired_lease_blocks_retries_if_the_rule_holds_unknown_outcomes_for_an_operator() {
     let world = World::start().await;
     world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
 
     let held = Reply::NotClaimed(Verdict::Held { last_status: None });
     assert_eq!(world.claim_as(1, claim_under(2, OnAmbiguous::Hold)).await, held);
@@ -132,14 +137,14 @@ async fn a_failure_without_effect_uses_up_no_attempt_and_runs_again_after_its_re
         let ticket = world.win(1, attempt).await;
         assert_eq!((ticket.attempt, ticket.sent), (attempt.into(), 1));
         let mut failed = fail(&ticket, FailKind::NotDone);
-        failed.retry_after_us = 3 * SECOND_US;
+        failed.retry_after = 3 * SECOND;
         failed.status = Some(429);
         assert_eq!(world.filter(1, FilterEvent::Fail(failed)).await, Reply::Reported);
-        world.pass(SECOND_US).await;
-        let later = Verdict::RetryLater { after_us: 2 * SECOND_US };
+        world.pass(SECOND).await;
+        let later = Verdict::RetryLater { after: 2 * SECOND };
         assert_eq!(world.claim(1, 9).await, Reply::NotClaimed(later));
         assert_eq!(world.claim(1, attempt).await, Reply::NotClaimed(Verdict::Spent));
-        world.pass(2 * SECOND_US).await;
+        world.pass(2 * SECOND).await;
     }
     assert_eq!(world.counts().await.suspected_duplicates, 0, "all are known to have failed");
 }
@@ -163,12 +168,12 @@ async fn a_duplicate_that_waited_for_an_attempt_does_not_run_when_that_attempt_f
     let ticket = world.win(1, 1).await;
     world.fail(1, &ticket, FailKind::Ambiguous).await;
     let waited = || Claim { waited: true, ..claim(2) };
-    let later = Reply::NotClaimed(Verdict::RetryLater { after_us: 0 });
+    let later = Reply::NotClaimed(Verdict::RetryLater { after: Duration::ZERO });
     assert_eq!(world.claim_as(1, waited()).await, later);
     let ticket = world.win(1, 3).await;
     let record = world.record(1).await.unwrap();
     assert_eq!(record.execution, ticket.execution);
-    world.pass(LEASE_US + 1).await;
+    world.pass(LEASE + Duration::from_micros(1)).await;
     world.win_as(1, waited()).await;
 }
 
@@ -181,7 +186,7 @@ async fn a_key_blocked_by_an_unknown_outcome_stays_blocked() {
     let held = Reply::NotClaimed(Verdict::Held { last_status: Some(503) });
     assert_eq!(world.claim(1, 2).await, held);
     assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(Verdict::Spent));
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     assert_eq!(world.claim(1, 2).await, held);
 }
 
@@ -225,7 +230,7 @@ async fn a_retry_matches_under_any_known_secret_and_the_record_keeps_its_fingerp
     let old = candidate(1, "old");
     let both = vec![candidate(1, "new one"), old.clone()];
     world.win_as(1, Claim { candidates: vec![old.clone()], ..claim(1) }).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
 
     let ticket = world.win_as(1, Claim { candidates: both, ..claim(2) }).await;
     assert_eq!(ticket.candidate, old);
@@ -246,7 +251,7 @@ async fn a_retry_can_only_tighten_the_settings_stored_with_its_key() {
     let lax = Terms { attempts_max: 9, ..terms(OnAmbiguous::Reexecute) };
     world.claim_as(1, Claim { terms: lax, ..claim(3) }).await;
     assert_eq!(world.record(1).await.unwrap(), record);
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     let held = Reply::NotClaimed(Verdict::Held { last_status: None });
     assert_eq!(world.claim_as(1, Claim { terms: lax, ..claim(3) }).await, held);
 }
@@ -257,7 +262,7 @@ async fn switching_a_rule_to_block_unknown_outcomes_applies_to_existing_keys_unl
     for key in 1..=2 {
         let ticket = world.win(key, 1).await;
         let mut failed = fail(&ticket, FailKind::Ambiguous);
-        failed.retry_after_us = SECOND_US;
+        failed.retry_after = SECOND;
         world.filter(key, FilterEvent::Fail(failed)).await;
     }
     let held = Reply::NotClaimed(Verdict::Held { last_status: Some(503) });
@@ -295,7 +300,7 @@ async fn operations_that_miss_their_deadline_change_nothing() {
     let world = World::start().await;
     let void_after = world.now();
     let event = Event::Filter { void_after, event: FilterEvent::Claim(claim(1)) };
-    world.pass(1).await;
+    world.pass(Duration::from_micros(1)).await;
     assert_eq!(world.attempt(1, event.clone()).await.unwrap(), Reply::Void);
     assert_eq!(world.record(1).await, None);
 

@@ -2,18 +2,20 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use latchkey_core::data_loss::{LARGE_JUMP_US, STEADY_US};
+use latchkey_core::data_loss::{LARGE_JUMP, STEADY};
 use latchkey_core::operation::{
     Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
 };
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::time::micros;
 use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{Driver, StoreClock};
 
-use crate::support::{SECOND_US, START, claim_under, claiming, fail, identity, in_time, response};
+use crate::support::{SECOND, START, claim_under, claiming, fail, identity, in_time, response};
 
-const TWO_YEARS_US: u64 = 2 * 365 * 24 * 60 * 60 * SECOND_US;
+const TWO_YEARS: Duration = Duration::from_hours(2 * 365 * 24);
 const HELD: u8 = 1;
 const RESOLVED: u8 = 2;
 
@@ -54,9 +56,9 @@ impl Site {
         self.look().await;
     }
 
-    async fn pass(&self, us: u64) {
-        self.store_clock.advance(us);
-        self.own_clock.advance(us);
+    async fn pass(&self, duration: Duration) {
+        self.store_clock.advance(micros(duration));
+        self.own_clock.advance(micros(duration));
         self.look().await;
     }
 
@@ -82,18 +84,18 @@ impl Site {
 async fn blocked_and_resolved_keys_do_not_expire_after_a_large_clock_jump_until_the_clock_is_steady()
  {
     let site = Site::start().await;
-    site.store_clock.advance(TWO_YEARS_US);
+    site.store_clock.advance(micros(TWO_YEARS));
     assert_eq!(site.retries_that_run().await, 0);
-    site.pass(STEADY_US - 1).await;
+    site.pass(STEADY - Duration::from_micros(1)).await;
     assert_eq!(site.retries_that_run().await, 0);
-    site.pass(1).await;
+    site.pass(Duration::from_micros(1)).await;
     assert_eq!(site.retries_that_run().await, 2);
 }
 
 #[tokio::test]
 async fn a_key_held_for_an_operator_stays_blocked_even_if_its_retry_is_first_to_see_a_clock_jump() {
     let site = Site::start().await;
-    site.store_clock.advance(TWO_YEARS_US);
+    site.store_clock.advance(micros(TWO_YEARS));
     assert!(matches!(site.claim(HELD, 2).await, Reply::NotClaimed(_)));
 }
 
@@ -101,7 +103,7 @@ async fn a_key_held_for_an_operator_stays_blocked_even_if_its_retry_is_first_to_
 async fn small_clock_jumps_add_up_until_the_clock_is_distrusted() {
     let site = Site::start().await;
     for is_in_doubt in [false, true] {
-        site.store_clock.advance(LARGE_JUMP_US * 2 / 3);
+        site.store_clock.advance(micros(LARGE_JUMP * 2 / 3));
         site.look().await;
         assert_eq!(site.driver.moment().is_clock_in_doubt, is_in_doubt);
     }
@@ -111,13 +113,13 @@ async fn small_clock_jumps_add_up_until_the_clock_is_distrusted() {
 async fn a_clock_jump_during_downtime_pauses_expiry_and_restarts_neither_end_nor_extend_the_pause()
 {
     let mut site = Site::start().await;
-    site.store_clock.advance(TWO_YEARS_US);
+    site.store_clock.advance(micros(TWO_YEARS));
     site.restart().await;
     assert_eq!(site.retries_that_run().await, 0);
-    site.pass(STEADY_US / 2).await;
+    site.pass(STEADY / 2).await;
     site.restart().await;
     assert_eq!(site.retries_that_run().await, 0);
-    site.pass(STEADY_US / 2).await;
+    site.pass(STEADY / 2).await;
     site.restart().await;
     assert_eq!(site.retries_that_run().await, 2);
 }
@@ -125,16 +127,16 @@ async fn a_clock_jump_during_downtime_pauses_expiry_and_restarts_neither_end_nor
 #[tokio::test]
 async fn a_corrected_clock_jump_leaves_the_right_last_write_time_and_no_data_loss() {
     let mut site = Site::start().await;
-    site.store_clock.advance(TWO_YEARS_US);
-    site.pass(15 * SECOND_US).await;
+    site.store_clock.advance(micros(TWO_YEARS));
+    site.pass(15 * SECOND).await;
     assert_eq!(site.retries_that_run().await, 0);
     let StoreClock::Manual(store_time) = &site.store_clock else { unreachable!() };
-    store_time.fetch_sub(TWO_YEARS_US, Ordering::SeqCst);
+    store_time.fetch_sub(micros(TWO_YEARS), Ordering::SeqCst);
     site.look().await;
     assert_eq!(site.retries_that_run().await, 0);
-    site.pass(STEADY_US).await;
+    site.pass(STEADY).await;
     site.restart().await;
     assert!(!site.driver.moment().is_clock_in_doubt);
     let stamp = site.driver.stamps().await.unwrap().remove(0);
-    assert_eq!((stamp.written_at_us(), stamp.loss), (site.store_clock.now().0, None));
+    assert_eq!((stamp.written_at(), stamp.loss), (site.store_clock.now(), None));
 }

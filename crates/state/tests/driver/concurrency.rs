@@ -7,7 +7,7 @@ use latchkey_core::record::Terms;
 use latchkey_state::Driver;
 use tokio::task::JoinSet;
 
-use crate::support::{LEASE_US, World, claim, claiming, completing, identity, response, scattered};
+use crate::support::{LEASE, World, claim, claiming, completing, identity, response, scattered};
 
 /// The reply to one operation.
 async fn one(store: Arc<Driver>, operation: latchkey_core::operation::Operation) -> Reply {
@@ -36,7 +36,7 @@ async fn taking_over_an_expired_lease_never_overwrites_a_concurrently_stored_out
     let mut taken_over = 0;
     for key in 0..60 {
         let first = world.win(key, 1).await;
-        world.pass(LEASE_US).await;
+        world.pass(LEASE).await;
         let mut both = JoinSet::new();
         let completing = completing(identity(key), &first, response(1));
         both.spawn(one(world.driver(), completing));
@@ -89,6 +89,6 @@ async fn serve(store: Arc<Driver>, gateway: u8) -> Vec<u8> {
 fn of(gateway: u8) -> latchkey_core::operation::Claim {
     let claim = claim(gateway);
     // Make the lease longer than the test can take on any machine, so that it never expires.
-    let terms = Terms { lease_us: 1000 * LEASE_US, ..claim.terms };
+    let terms = Terms { lease: 1000 * LEASE, ..claim.terms };
     latchkey_core::operation::Claim { terms, ..claim }
 }

@@ -1,6 +1,7 @@
 //! What is saved for the audit log when a key expires while its outcome is still unknown.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
@@ -10,7 +11,7 @@ use latchkey_core::record::{OnAmbiguous, Subject};
 use latchkey_state::faulty::Fault;
 
 use crate::support::{
-    HELD_TTL_US, SECOND_US, World, claim, claim_under, claiming, fail, identity, in_time, subject,
+    HELD_TTL, SECOND, World, claim, claim_under, claiming, fail, identity, in_time, subject,
 };
 
 /// Gives key 1 an unknown outcome that blocks its retries, and lets the key expire.
@@ -20,7 +21,7 @@ async fn world_with_expired_key() -> World {
     "order-7012".clone_into(&mut claim.subject.label);
     let ticket = world.win_as(1, claim).await;
     world.fail(1, &ticket, FailKind::Ambiguous).await;
-    world.pass(HELD_TTL_US + 1).await;
+    world.pass(HELD_TTL + Duration::from_micros(1)).await;
     world
 }
 
@@ -45,7 +46,7 @@ async fn a_retry_in_a_new_namespace_saves_the_old_records_expiry_for_the_audit_l
     let world = World::start().await;
     let (old, first) = (Identity::of(&subject()), claim_under(1, OnAmbiguous::Hold));
     world.driver().apply(vec![claiming(old, first)]).await.unwrap();
-    world.pass(2 * HELD_TTL_US).await;
+    world.pass(2 * HELD_TTL).await;
     let new = Subject { namespace: "new".to_owned(), ..subject() };
     let retry = Claim { subject: new.clone(), previous: vec![subject()], ..claim(2) };
     world.driver().apply(vec![claiming(Identity::of(&new), retry)]).await.unwrap();
@@ -75,11 +76,11 @@ async fn a_second_server_writes_a_keys_expiry_to_the_audit_log_only_if_the_first
     world.driver().sweep(None, 100).await.unwrap();
     assert_eq!(world.driver().bookkeeping().expiries.take(10).await.unwrap().len(), 1);
     assert_eq!(world.another().await.bookkeeping().expiries.take(10).await.unwrap(), []);
-    world.pass(60 * SECOND_US).await;
+    world.pass(60 * SECOND).await;
     let taken = world.another().await.bookkeeping().expiries.take(10).await.unwrap();
     assert_eq!(taken.len(), 1);
     world.driver().bookkeeping().expiries.finish(&taken).await.unwrap();
-    world.pass(60 * SECOND_US).await;
+    world.pass(60 * SECOND).await;
     assert_eq!(world.driver().bookkeeping().expiries.take(10).await.unwrap(), []);
 }
 
@@ -95,7 +96,7 @@ async fn a_released_keys_expiry_is_not_audited_even_if_a_server_remembers_it_as_
         },
     };
     world.another().await.apply(vec![release]).await.unwrap();
-    world.pass(2 * HELD_TTL_US).await;
+    world.pass(2 * HELD_TTL).await;
     let late = FilterEvent::Fail(fail(&ticket, FailKind::Ambiguous));
     assert_eq!(world.filter(1, late).await, Reply::Gone);
     assert_eq!(world.driver().bookkeeping().expiries.take(10).await.unwrap(), []);
@@ -109,11 +110,13 @@ async fn extending_a_keys_retention_also_extends_its_entry_in_the_order_label_in
     let ticket = world.win_as(1, claim).await;
     world.fail(1, &ticket, FailKind::Ambiguous).await;
     world.driver().bookkeeping().labels.flush().await.unwrap();
-    let for_us = 90 * 24 * 60 * 60 * SECOND_US;
-    let event =
-        Event::Operator { seen: world.seen(1).await, event: OperatorEvent::Keep { for_us } };
+    let for_us = 90 * 24 * 60 * 60 * SECOND;
+    let event = Event::Operator {
+        seen: world.seen(1).await,
+        event: OperatorEvent::Keep { duration: for_us },
+    };
     world.driver().apply(vec![Operation { identity: identity(1), event }]).await.unwrap();
     let history =
         world.driver().bookkeeping().labels.histories(&[&ticket.subject]).await.remove(0).unwrap();
-    assert!(history.keys[0].until_us >= world.now().plus(for_us).0);
+    assert!(history.keys[0].until_us >= world.now().plus(for_us));
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use latchkey_core::budget::{Account, AccountId, Budget, Entry, Limits, Posting};
 use latchkey_core::key::identity::Identity;
@@ -12,18 +13,17 @@ use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen, Ticket,
 };
 use latchkey_core::record::counter::Counts;
-use latchkey_core::record::{Fence, OnAmbiguous, REST_US, Record, Terms};
-use latchkey_core::time::StoreTime;
+use latchkey_core::record::{Fence, OnAmbiguous, REST, Record, Terms};
+use latchkey_core::time::{StoreTime, micros};
 use latchkey_core::transition;
 use latchkey_state::budgets::Accounts;
-use latchkey_state::clocks::SILENCE_US;
+use latchkey_state::clocks::SILENCE;
 use latchkey_state::{Driver, Moment};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 use crate::support::{
-    HELD_TTL_US, LEASE_US, SECOND_US, TTL_US, World, candidate, claim, fail, identity, response,
-    subject, terms,
+    HELD_TTL, LEASE, SECOND, TTL, World, candidate, claim, fail, identity, response, subject, terms,
 };
 
 /// This many random sequences of this length reach every state transition but the rarest.
@@ -41,9 +41,9 @@ enum Step {
     /// The last batch again, as a network may deliver it.
     Repeat,
     /// Time passes while servers ping the store.
-    Pass(u64),
+    Pass(Duration),
     /// Time passes while no server reaches the store.
-    Outage(u64),
+    Outage(Duration),
     Sweep,
     /// Changes to retry budgets: the budget's index, the number of first executions, and the kind of change.
     Post(Vec<(usize, u64, Entry)>),
@@ -55,7 +55,7 @@ enum Act {
     Claim { execution: u8, request: Request, terms: usize, late: bool },
     Renew(u8),
     Complete { execution: u8, small: bool, other: bool },
-    Fail { execution: u8, kind: FailKind, answered: bool, retry_after_us: u64, status: bool },
+    Fail { execution: u8, kind: FailKind, answered: bool, retry_after: Duration, status: bool },
     Release { force: bool, view: View },
     Resolve { force: bool, view: View },
     Forget { view: View },
@@ -85,15 +85,15 @@ fn step() -> impl Strategy<Value = Step> {
         12 => prop::collection::vec((0..KEYS, act()), 1..4).prop_map(Step::Batch),
         1 => Just(Step::Repeat),
         3 => prop_oneof![
-            Just(1),
-            Just(SECOND_US),
-            Just(REST_US),
-            Just(LEASE_US / 2),
-            Just(LEASE_US),
-            Just(LEASE_US + 1),
+            Just(Duration::from_micros(1)),
+            Just(SECOND),
+            Just(REST),
+            Just(LEASE / 2),
+            Just(LEASE),
+            Just(LEASE + Duration::from_micros(1)),
         ].prop_map(Step::Pass),
-        1 => prop_oneof![Just(TTL_US + 1), Just(HELD_TTL_US + LEASE_US)].prop_map(Step::Pass),
-        1 => prop_oneof![Just(SILENCE_US), Just(SILENCE_US + 1), Just(LEASE_US + 7)]
+        1 => prop_oneof![Just(TTL + Duration::from_micros(1)), Just(HELD_TTL + LEASE)].prop_map(Step::Pass),
+        1 => prop_oneof![Just(SILENCE), Just(SILENCE + Duration::from_micros(1)), Just(LEASE + Duration::from_micros(7))]
             .prop_map(Step::Outage),
         1 => Just(Step::Sweep),
         6 => prop::collection::vec((0..accounts().len(), 0..30_u64, entry()), 1..12)
@@ -121,11 +121,11 @@ fn act() -> impl Strategy<Value = Act> {
             execution(),
             kind,
             prop::bool::weighted(0.8),
-            prop_oneof![3 => Just(0), 1 => Just(3 * SECOND_US)],
+            prop_oneof![3 => Just(Duration::ZERO), 1 => Just(3 * SECOND)],
             any::<bool>(),
         )
-            .prop_map(|(execution, kind, answered, retry_after_us, status)| {
-                Act::Fail { execution, kind, answered, retry_after_us, status }
+            .prop_map(|(execution, kind, answered, retry_after, status)| {
+                Act::Fail { execution, kind, answered, retry_after, status }
             }),
         2 => (any::<bool>(), view()).prop_map(|(force, view)| Act::Release { force, view }),
         1 => (any::<bool>(), view()).prop_map(|(force, view)| Act::Resolve { force, view }),
@@ -194,7 +194,7 @@ impl Model {
     /// Records that the store answered `server` at `now`. A long gap since the previous answer counts as an outage.
     fn heard(&mut self, server: usize, now: StoreTime) -> Moment {
         let last = &mut self.servers[server];
-        let resumed_at = if now.since(last.now) > SILENCE_US { now } else { last.resumed_at };
+        let resumed_at = if now.since(last.now) > SILENCE { now } else { last.resumed_at };
         *last = Moment { now, resumed_at, is_clock_in_doubt: false };
         *last
     }
@@ -293,10 +293,10 @@ impl Play {
                 let last = self.last.clone();
                 self.apply(&last).await;
             }
-            Step::Pass(us) => {
-                let mut left = us;
+            Step::Pass(duration) => {
+                let mut left = micros(duration);
                 while left > 0 {
-                    let part = left.min(SILENCE_US);
+                    let part = left.min(micros(SILENCE));
                     self.world.clock.advance(part);
                     for (at, server) in self.servers.iter().enumerate() {
                         self.model.heard(at, server.ping().await.unwrap());
@@ -304,7 +304,7 @@ impl Play {
                     left -= part;
                 }
             }
-            Step::Outage(us) => self.world.outage(us),
+            Step::Outage(duration) => self.world.outage(duration),
             Step::Post(postings) => self.post(postings).await,
             Step::Sweep => {
                 let now = self.world.now();
@@ -381,14 +381,14 @@ impl Play {
                 let outcome = response(if small { 0 } else { execution });
                 in_time(FilterEvent::Complete { ticket, outcome })
             }
-            Act::Fail { execution, kind, answered, retry_after_us, status } => {
+            Act::Fail { execution, kind, answered, retry_after, status } => {
                 let ticket = self.ticket(key, execution);
                 let failed = fail(&ticket, kind);
                 in_time(FilterEvent::Fail(Fail {
                     fence: failed.fence.filter(|_| answered),
                     fingerprint: failed.fingerprint.filter(|_| answered),
                     status: failed.status.filter(|_| status),
-                    retry_after_us,
+                    retry_after,
                     ..failed
                 }))
             }
@@ -472,8 +472,8 @@ fn claim_of(execution: u8, request: Request, at: usize) -> Claim {
     };
     let all = [
         terms(OnAmbiguous::Reexecute),
-        Terms { lease_us: LEASE_US / 2, ..terms(OnAmbiguous::Reexecute) },
-        Terms { attempts_max: 2, ttl_us: TTL_US / 2, ..terms(OnAmbiguous::Reexecute) },
+        Terms { lease: LEASE / 2, ..terms(OnAmbiguous::Reexecute) },
+        Terms { attempts_max: 2, ttl: TTL / 2, ..terms(OnAmbiguous::Reexecute) },
         Terms { attempts_max: 4, ..terms(OnAmbiguous::Hold) },
     ];
     let (_, limits) = accounts().swap_remove(0);

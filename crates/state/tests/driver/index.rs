@@ -1,5 +1,7 @@
 //! The search index finds completed keys by key, order label, request id and upstream key.
 
+use std::time::Duration;
+
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{OperatorEvent, Reply};
 use latchkey_core::record::Record;
@@ -8,7 +10,7 @@ use latchkey_state::faulty::Fault;
 use latchkey_state::{Change, Collection, Kept, Name, Store as _, Value, Write};
 
 use crate::support::{
-    HELD_TTL_US, World, claim, claiming, completing, identity, mismatched, response, subject,
+    HELD_TTL, World, claim, claiming, completing, identity, mismatched, response, subject,
 };
 
 /// The keys that a newly started server finds in the search index for the search term `name`.
@@ -89,8 +91,8 @@ async fn the_search_index_packs_its_terms_into_pages_and_drops_them_when_they_ex
     assert!(
         driver.bookkeeping().search.find(&[&subject().key], world.now(), 50).await.unwrap().more
     );
-    // The index remembers a paid order for `HELD_TTL_US`, so let that time pass to empty the index.
-    world.outage(HELD_TTL_US + 1);
+    // The index remembers a paid order for `HELD_TTL`, so let that time pass to empty the index.
+    world.outage(HELD_TTL + Duration::from_micros(1));
     driver.ping().await.unwrap();
     driver.bookkeeping().search.sweep(0..=255).await.unwrap();
     assert_eq!(entries(&world).await, 0);

@@ -1,6 +1,7 @@
 //! The history of an order label has every key that has run with that label.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use latchkey_core::label::{KEYS_MAX, LabelGroup, Standing};
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply};
@@ -9,7 +10,7 @@ use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{
-    TTL_US, World, claim_under, claiming, identity, in_time, response, scattered, subject,
+    TTL, World, claim_under, claiming, identity, in_time, response, scattered, subject,
 };
 
 fn order() -> Subject {
@@ -134,7 +135,7 @@ async fn an_expired_success_stays_indexed_while_another_key_of_its_order_has_an_
     let paid = world.win_as(2, labelled(2)).await;
     world.complete(2, &paid, response(2)).await;
     world.driver().bookkeeping().labels.flush().await.unwrap();
-    world.pass(TTL_US + 1).await;
+    world.pass(TTL + Duration::from_micros(1)).await;
     assert_eq!(world.record(2).await, None);
     assert_eq!(standings(&world).await, [Standing::Unknown, Standing::Succeeded]);
 }

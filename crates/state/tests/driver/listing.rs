@@ -1,12 +1,13 @@
 //! Listing the keys that have no final outcome.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::operation::{FailKind, OperatorEvent};
 use latchkey_core::record::OnAmbiguous;
 
 use crate::support::{
-    LEASE_US, TTL_US, World, claim, claim_under, claiming, identity, response, scattered,
+    LEASE, TTL, World, claim, claim_under, claiming, identity, response, scattered,
 };
 
 #[tokio::test]
@@ -50,8 +51,8 @@ async fn paginating_unfinished_keys_returns_each_key_exactly_once() {
 async fn expired_keys_are_not_listed() {
     let world = World::start().await;
     world.win(1, 1).await;
-    world.pass(LEASE_US + TTL_US).await;
+    world.pass(LEASE + TTL).await;
     assert_eq!(world.listed(10).await.len(), 1);
-    world.pass(1).await;
+    world.pass(Duration::from_micros(1)).await;
     assert!(world.listed(10).await.is_empty());
 }

@@ -5,7 +5,7 @@ use latchkey_core::operation::{Claim, Detour, Event, FilterEvent, Operation, Rep
 use latchkey_core::record::Subject;
 use latchkey_state::Driver;
 
-use crate::support::{SECOND_US, World, claim};
+use crate::support::{SECOND, World, claim};
 
 /// Claims the test key as the Envoy filter does. `namespaces` has the current namespace, then the former ones.
 async fn ask(driver: &Driver, execution: u8, namespaces: &[&str]) -> Reply {
@@ -15,7 +15,7 @@ async fn ask(driver: &Driver, execution: u8, namespaces: &[&str]) -> Reply {
         let claim =
             Claim { subject: names[0].clone(), previous: names[1..].to_vec(), ..claim(execution) };
         let event = Event::Filter {
-            void_after: driver.moment().now.plus(SECOND_US),
+            void_after: driver.moment().now.plus(SECOND),
             event: FilterEvent::Claim(claim),
         };
         let applied =
@@ -47,6 +47,6 @@ async fn a_key_cannot_run_in_its_old_namespace_until_its_pointer_to_the_new_one_
     let world = World::start().await;
     ask(&world.driver(), 1, &["new", "old"]).await;
     assert_eq!(ask(&world.driver(), 2, &["old"]).await, Reply::NotClaimed(Verdict::RuleChanged));
-    world.outage(3 * 3_600 * SECOND_US);
+    world.outage(3 * 3_600 * SECOND);
     assert!(matches!(ask(&*world.another().await, 3, &["old"]).await, Reply::Claimed(_)));
 }

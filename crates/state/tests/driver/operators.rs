@@ -3,7 +3,7 @@
 use latchkey_core::operation::{FailKind, OperatorEvent, OperatorReply, Reply, Seen, Verdict};
 use latchkey_core::record::{CompletedBy, Fence, OnAmbiguous, State};
 
-use crate::support::{LEASE_US, SECOND_US, World, claim, claim_under, in_progress, response};
+use crate::support::{LEASE, SECOND, World, claim, claim_under, in_progress, response};
 
 const RELEASE: OperatorEvent = OperatorEvent::Release { force: false, accepts_other_keys: false };
 
@@ -25,7 +25,7 @@ async fn a_release_lets_the_next_retry_execute() {
     assert_eq!(world.counts().await.suspected_duplicates, 0, "an operator has checked it");
 
     let lost = world.win(2, 1).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     assert_eq!(world.operate(2, RELEASE).await, OperatorReply::Released);
     world.complete(2, &lost, response(1)).await;
     assert_eq!(world.operate(2, RELEASE).await, OperatorReply::AlreadyCompleted);
@@ -37,10 +37,10 @@ async fn a_release_lets_the_next_retry_execute() {
 async fn only_a_forced_release_ends_a_running_execution() {
     let world = World::start().await;
     world.win(1, 1).await;
-    world.pass(SECOND_US).await;
+    world.pass(SECOND).await;
     assert_eq!(world.operate(1, RELEASE).await, OperatorReply::Live);
     assert_eq!(world.operate(1, resolve(false)).await, OperatorReply::Live);
-    let running = Reply::NotClaimed(in_progress(SECOND_US, LEASE_US - SECOND_US));
+    let running = Reply::NotClaimed(in_progress(SECOND, LEASE - SECOND));
     assert_eq!(world.claim(1, 2).await, running);
     let force = OperatorEvent::Release { force: true, accepts_other_keys: false };
     assert_eq!(world.operate(1, force).await, OperatorReply::Released);
@@ -89,7 +89,7 @@ async fn only_a_completed_or_retryable_key_can_be_deleted() {
 async fn an_operators_action_based_on_a_stale_record_changes_nothing() {
     let world = World::start().await;
     world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     let lost = world.seen(1).await;
     world.claim(1, 2).await;
     let before = world.record(1).await;

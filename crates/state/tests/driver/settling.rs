@@ -1,16 +1,19 @@
 //! What a gateway reports after its claim: a lease renewal, a completion or a failure.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{
     Fail, FailKind, FilterEvent, OperatorEvent, Reply, Ticket, Verdict,
 };
 use latchkey_core::record::{CompletedBy, Fence, FinalKind, OnAmbiguous, Sealed, State, Subject};
+use latchkey_core::time::micros;
 
 use crate::support::{
-    LEASE_US, SECOND_US, World, candidate, claim, claim_under, execution, fail, in_progress,
-    mismatched, response, subject, terms,
+    LEASE, SECOND, World, candidate, claim, claim_under, execution, fail, in_progress, mismatched,
+    response, subject, terms,
 };
 
-const RENEWED: Reply = Reply::Renewed { lease_left_us: LEASE_US };
+const RENEWED: Reply = Reply::Renewed { lease_left: LEASE };
 
 /// The ticket (proof of a claim) of an execution that the store does not know.
 fn foreign(fence: Fence) -> Ticket {
@@ -30,15 +33,15 @@ fn foreign(fence: Fence) -> Ticket {
 async fn the_owner_renews_its_lease_and_other_executions_are_fenced_off() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
-    world.pass(LEASE_US - 1).await;
+    world.pass(LEASE - Duration::from_micros(1)).await;
     assert_eq!(world.renew(1, &ticket).await, RENEWED);
     let record = world.record(1).await.unwrap();
     assert_eq!(record.revision, 1, "a renewal is no transition");
-    world.pass(LEASE_US + SECOND_US).await;
+    world.pass(LEASE + SECOND).await;
     assert_eq!(world.renew(1, &ticket).await, RENEWED, "lost, and nobody has taken over");
 
     let age = world.now().0 - ticket.fence.0;
-    let fenced = Reply::Fenced(in_progress(age, LEASE_US));
+    let fenced = Reply::Fenced(in_progress(Duration::from_micros(age), LEASE));
     let other = Ticket { execution: execution(2), ..ticket.clone() };
     assert_eq!(world.renew(1, &other).await, fenced);
     let stale = Ticket { fence: Fence(ticket.fence.0 - 1), ..ticket.clone() };
@@ -55,7 +58,7 @@ async fn the_owner_renews_its_lease_and_other_executions_are_fenced_off() {
 async fn a_late_renewal_by_the_owner_resumes_a_key_blocked_by_its_expired_lease() {
     let world = World::start().await;
     let ticket = world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     world.claim(1, 2).await;
     let other = Ticket { execution: execution(2), ..ticket.clone() };
     let held = Reply::Fenced(Verdict::Held { last_status: None });
@@ -74,13 +77,13 @@ async fn a_late_renewal_by_the_owner_resumes_a_key_blocked_by_its_expired_lease(
 #[tokio::test]
 async fn a_lease_renewal_restores_a_record_that_the_store_has_lost() {
     let world = World::start().await;
-    let ticket = foreign(Fence(world.now().0 - SECOND_US));
+    let ticket = foreign(Fence(world.now().0 - micros(SECOND)));
     assert_eq!(world.renew(1, &ticket).await, RENEWED);
     let record = world.record(1).await.unwrap();
     assert_eq!((record.fence, record.attempt, record.sent), (ticket.fence, 4, 3));
     assert_eq!((&record.subject, &record.candidate), (&subject(), &ticket.candidate));
     assert_eq!(record.revision, world.now().0, "above any that an operator has seen");
-    assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(in_progress(0, LEASE_US)));
+    assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(in_progress(Duration::ZERO, LEASE)));
     assert_eq!(world.counts().await.restored, 1);
     assert_eq!(world.listed(10).await.len(), 1);
 }
@@ -89,7 +92,7 @@ async fn a_lease_renewal_restores_a_record_that_the_store_has_lost() {
 async fn a_completion_is_final_and_may_be_repeated() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
-    world.pass(SECOND_US).await;
+    world.pass(SECOND).await;
     assert_eq!(world.complete(1, &ticket, response(1)).await, Reply::Reported);
     let record = world.record(1).await.unwrap();
     let by = CompletedBy::Execution(execution(1));
@@ -127,7 +130,7 @@ async fn completing_a_record_keeps_the_fingerprint_and_erases_the_plaintext_idem
 #[tokio::test]
 async fn a_completion_restores_a_lost_record() {
     let world = World::start().await;
-    let ticket = foreign(Fence(world.now().0 - SECOND_US));
+    let ticket = foreign(Fence(world.now().0 - micros(SECOND)));
     assert_eq!(world.complete(1, &ticket, response(1)).await, Reply::Reported);
     assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(Verdict::Completed(response(1))));
     assert_eq!(
@@ -142,7 +145,7 @@ async fn a_completion_restores_a_lost_record() {
 async fn a_late_success_is_stored_and_counts_at_most_once_as_a_suspected_duplicate() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     let second = world.win(1, 2).await;
     world.fail(1, &second, FailKind::NotDone).await;
     assert_eq!(world.complete(1, &first, response(1)).await, Reply::Reported);
@@ -150,7 +153,7 @@ async fn a_late_success_is_stored_and_counts_at_most_once_as_a_suspected_duplica
     assert_eq!(world.counts().await.suspected_duplicates, 1, "counted at the take-over");
 
     let last = world.win_as(2, claim_under(1, OnAmbiguous::Hold)).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     world.claim(2, 2).await;
     assert_eq!(world.complete(2, &last, response(2)).await, Reply::Reported);
     assert_eq!(world.counts().await.suspected_duplicates, 1, "it was the last, so no duplicate");
@@ -170,9 +173,9 @@ async fn a_late_success_is_stored_and_counts_at_most_once_as_a_suspected_duplica
 async fn a_decline_from_a_superseded_attempt_gets_the_current_state_of_its_key() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     let second = world.win(1, 2).await;
-    let running = Reply::Fenced(in_progress(0, LEASE_US));
+    let running = Reply::Fenced(in_progress(Duration::ZERO, LEASE));
     let decline = || Sealed { status: 402, kind: FinalKind::of(402, None), ..response(1) };
     assert_eq!(world.complete(1, &first, decline()).await, running);
     assert_eq!(world.complete(1, &first, decline()).await, running);
@@ -185,7 +188,7 @@ async fn a_decline_from_a_superseded_attempt_gets_the_current_state_of_its_key()
 async fn an_earlier_attempts_success_becomes_the_keys_outcome_even_while_a_later_attempt_runs() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     let second = world.win(1, 2).await;
     assert_eq!(world.complete(1, &first, response(1)).await, Reply::Reported);
     let done = Reply::Fenced(Verdict::Completed(response(1)));
@@ -261,7 +264,7 @@ async fn a_failure_without_effect_makes_a_key_blocked_by_its_expired_lease_retry
     for (key, kind) in [(1, FailKind::NeverSent), (2, FailKind::NotDone), (3, FailKind::Ambiguous)]
     {
         let ticket = world.win_as(key, claim_under(1, OnAmbiguous::Hold)).await;
-        world.pass(LEASE_US).await;
+        world.pass(LEASE).await;
         world.claim(key, 2).await;
         assert_eq!(world.fail(key, &ticket, kind).await, Reply::Reported);
         let ended = matches!(world.record(key).await.unwrap().state, State::Retryable { .. });

@@ -1,6 +1,7 @@
 //! What requests without authentication leave in the store.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::{KEYS_MAX, LabelGroup, Standing};
@@ -8,15 +9,13 @@ use latchkey_core::operation::{
     Claim, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Ticket, Verdict,
 };
 use latchkey_core::record::{FinalKind, OnAmbiguous, Strangers, Subject, Terms};
-use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT_US};
+use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT};
 use latchkey_core::seal::Sealed;
-use latchkey_core::time::DAY_US;
+use latchkey_core::time::DAY;
 use latchkey_state::Collection;
 use latchkey_state::faulty::Fault;
 
-use crate::support::{
-    SECOND_US, World, candidate, claim, claiming, fail, in_time, response, subject,
-};
+use crate::support::{SECOND, World, candidate, claim, claiming, fail, in_time, response, subject};
 
 const LIMIT: u8 = 3;
 
@@ -29,7 +28,7 @@ const FIXED_CLIENT: Strangers = Strangers { is_certain: false, are_events: false
 /// A claim for `key`, with an order label that no other key has.
 fn request(key: u8, execution: u8, strangers: Option<Strangers>) -> Claim {
     let claim = claim(execution);
-    let terms = Terms { strangers, ttl_us: 30 * DAY_US, held_ttl_us: 30 * DAY_US, ..claim.terms };
+    let terms = Terms { strangers, ttl: 30 * DAY, held_ttl: 30 * DAY, ..claim.terms };
     let subject = Subject { label: format!("order-{key}"), ..subject() };
     Claim { terms, subject, deliveries: vec![[1; 32]], ..claim }
 }
@@ -75,7 +74,7 @@ async fn trim(world: &World) {
     let driver = world.driver();
     driver.bookkeeping().labels.flush().await.unwrap();
     driver.bookkeeping().strangers.flush().await.unwrap();
-    world.pass(10 * SECOND_US).await;
+    world.pass(10 * SECOND).await;
     driver.bookkeeping().strangers.trim_all().await.unwrap();
 }
 
@@ -151,7 +150,7 @@ async fn raising_the_limit_of_webhooks_held_for_an_operator_admits_new_webhooks_
 async fn a_real_webhook_event_that_replaces_a_refused_forgery_is_not_reported_as_data_loss() {
     let world = World::start().await;
     world.driver().watch().await.unwrap();
-    world.outage(10);
+    world.outage(Duration::from_micros(10));
     let forged = world.win_as(1, event(1, 1)).await;
     let refusal = Sealed {
         status: 410,
@@ -161,7 +160,7 @@ async fn a_real_webhook_event_that_replaces_a_refused_forgery_is_not_reported_as
     };
     world.complete(1, &forged, refusal).await;
     world.win_as(1, event(1, 2)).await;
-    world.outage(SECOND_US / 10);
+    world.outage(SECOND / 10);
     world.driver().watch().await.unwrap();
     assert_eq!(world.driver().last_loss(), None);
 }
@@ -236,7 +235,7 @@ async fn a_refused_webhook_expires_after_minutes_unless_an_earlier_attempt_may_h
     forge(&world, 0..1, 400).await;
     forge(&world, 1..2, 500).await;
     run(&world, 1, event(1, 2), 400).await;
-    world.pass(REFUSED_KEPT_US).await;
+    world.pass(REFUSED_KEPT).await;
     assert_eq!(stored(&world, 0..2).await, [0, 1]);
     trim(&world).await;
     assert_eq!(stored(&world, 0..2).await, [1]);
@@ -378,7 +377,7 @@ async fn a_key_whose_retention_an_operator_has_extended_is_not_evicted() {
     for key in 0..6 {
         run(&world, key, under_hold(request(key, 1, Some(open_rule))), 500).await;
         if key == 0 {
-            let keep = OperatorEvent::Keep { for_us: 60 * DAY_US };
+            let keep = OperatorEvent::Keep { duration: 60 * DAY };
             let event = latchkey_core::operation::Event::Operator {
                 seen: world.seen(0).await,
                 event: keep,
@@ -397,7 +396,7 @@ async fn failed_webhook_events_expire_without_an_audit_entry_unless_they_are_hel
     let world = World::start().await;
     forge(&world, 0..2, 500).await;
     run(&world, 2, under_hold(event(2, 1)), 500).await;
-    world.outage(31 * DAY_US);
+    world.outage(31 * DAY);
     world.driver().ping().await.unwrap();
     assert_eq!(world.driver().sweep(None, 20).await.unwrap().dropped, 3);
     let expiries = world.driver().bookkeeping().expiries.take(10).await.unwrap();

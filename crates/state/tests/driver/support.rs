@@ -1,6 +1,7 @@
 //! A driver over a store with a manual clock, and helpers for the tests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
@@ -10,17 +11,17 @@ use latchkey_core::operation::{
     Seen, Ticket, Timing, Verdict,
 };
 use latchkey_core::record::counter::Counts;
-use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, REST_US, Record, Subject, Terms};
+use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, REST, Record, Subject, Terms};
 use latchkey_core::seal::Sealed;
-pub(crate) use latchkey_core::time::SECOND_US;
-use latchkey_core::time::StoreTime;
-use latchkey_state::clocks::SILENCE_US;
+pub(crate) use latchkey_core::time::SECOND;
+use latchkey_core::time::{StoreTime, micros};
+use latchkey_state::clocks::SILENCE;
 use latchkey_state::faulty::{Fault, Faulty};
 use latchkey_state::{Driver, StoreClock, StoreError};
 
-pub(crate) const LEASE_US: u64 = 10 * SECOND_US;
-pub(crate) const TTL_US: u64 = 60 * SECOND_US;
-pub(crate) const HELD_TTL_US: u64 = 90 * SECOND_US;
+pub(crate) const LEASE: Duration = Duration::from_secs(10);
+pub(crate) const TTL: Duration = Duration::from_secs(60);
+pub(crate) const HELD_TTL: Duration = Duration::from_secs(90);
 
 /// Clocks start in 2027, so that times have a realistic number of digits.
 pub(crate) const START: StoreTime = StoreTime(1_800_000_000_000_000);
@@ -56,19 +57,19 @@ impl World {
     }
 
     /// Advances the clock by `us` while the server pings the store.
-    pub(crate) async fn pass(&self, us: u64) {
-        let mut left = us;
-        while left > 0 {
-            let step = left.min(SILENCE_US);
-            self.clock.advance(step);
+    pub(crate) async fn pass(&self, duration: Duration) {
+        let mut left = duration;
+        while left > Duration::ZERO {
+            let step = left.min(SILENCE);
+            self.clock.advance(micros(step));
             self.driver.ping().await.unwrap();
             left -= step;
         }
     }
 
     /// Lets `us` pass while no server uses the store.
-    pub(crate) fn outage(&self, us: u64) {
-        self.clock.advance(us);
+    pub(crate) fn outage(&self, duration: Duration) {
+        self.clock.advance(micros(duration));
     }
 
     pub(crate) async fn attempt(&self, key: u8, event: Event) -> Result<Reply, StoreError> {
@@ -119,7 +120,7 @@ impl World {
 
     /// Advances the clock past the waiting period in which operators cannot delete a record that has just changed.
     pub(crate) async fn rest(&self) {
-        self.pass(REST_US).await;
+        self.pass(REST).await;
     }
 
     /// The record's current fencing token and revision, as an operator would see them. The key must exist.
@@ -205,9 +206,9 @@ pub(crate) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
     Terms {
         on_ambiguous,
         attempts_max: 3,
-        lease_us: LEASE_US,
-        ttl_us: TTL_US,
-        held_ttl_us: HELD_TTL_US,
+        lease: LEASE,
+        ttl: TTL,
+        held_ttl: HELD_TTL,
         strangers: None,
         derives_key: None,
         second_person: false,
@@ -245,7 +246,7 @@ pub(crate) fn claim_under(n: u8, on_ambiguous: OnAmbiguous) -> Claim {
         gateway: format!("gateway {n}"),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,
@@ -267,7 +268,7 @@ pub(crate) fn fail(ticket: &Ticket, kind: FailKind) -> Fail {
         fingerprint: Some(ticket.candidate.fingerprint.clone()),
         kind,
         status: Some(503),
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: ticket.subject.clone(),
         timing: Timing::InTime,
     }
@@ -301,6 +302,6 @@ pub(crate) fn completing(key: Identity, ticket: &Ticket, outcome: Sealed) -> Ope
     Operation { identity: key, event }
 }
 
-pub(crate) fn in_progress(age_us: u64, lease_left_us: u64) -> Verdict {
-    Verdict::InProgress { age_us, lease_left_us }
+pub(crate) fn in_progress(age: Duration, lease_left: Duration) -> Verdict {
+    Verdict::InProgress { age, lease_left }
 }

@@ -1,22 +1,24 @@
 //! Retention, sweeping, and outages.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{FailKind, Reply};
 use latchkey_core::record::OnAmbiguous;
-use latchkey_state::clocks::SILENCE_US;
+use latchkey_state::clocks::SILENCE;
 
 use crate::support::{
-    HELD_TTL_US, LEASE_US, SECOND_US, TTL_US, World, claim_under, in_progress, mismatched, response,
+    HELD_TTL, LEASE, SECOND, TTL, World, claim_under, in_progress, mismatched, response,
 };
 
 #[tokio::test]
 async fn the_fencing_token_keeps_growing_after_a_key_expires() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
-    world.pass(SECOND_US).await;
+    world.pass(SECOND).await;
     world.complete(1, &first, response(1)).await;
-    world.pass(TTL_US).await;
+    world.pass(TTL).await;
     assert!(world.record(1).await.is_some(), "up to its end, that included");
-    world.pass(1).await;
+    world.pass(Duration::from_micros(1)).await;
     assert_eq!(world.record(1).await, None);
 
     let second = world.win_as(1, mismatched(2)).await;
@@ -36,13 +38,13 @@ async fn a_key_that_expires_with_an_unknown_outcome_increments_the_expired_unres
     world.win(3, 1).await;
     world.win_as(4, claim_under(1, OnAmbiguous::Hold)).await;
 
-    world.pass(TTL_US + 1).await;
+    world.pass(TTL + Duration::from_micros(1)).await;
     assert_eq!(world.record(1).await, None);
     assert!(world.record(2).await.is_some());
     assert!(world.record(3).await.is_some(), "lost: from the end of its lease");
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     assert_eq!(world.record(3).await, None);
-    world.pass(HELD_TTL_US - TTL_US - LEASE_US).await;
+    world.pass(HELD_TTL - TTL - LEASE).await;
     assert_eq!(world.record(2).await, None);
     assert!(world.record(4).await.is_some(), "held or lost under hold: long");
 
@@ -64,10 +66,10 @@ async fn a_sweep_drops_what_has_expired_and_nothing_else() {
     }
     let ticket = world.win(4, 1).await;
     world.complete(4, &ticket, response(4)).await;
-    world.pass(LEASE_US + TTL_US).await;
+    world.pass(LEASE + TTL).await;
     world.win(5, 1).await;
     assert_eq!(world.counts().await.expired_unresolved, 0);
-    world.pass(1).await;
+    world.pass(Duration::from_micros(1)).await;
     assert_eq!(world.driver().sweep(None, 100).await.unwrap().dropped, 3);
     assert_eq!(world.counts().await.expired_unresolved, 3);
     assert_eq!(world.driver().sweep(None, 100).await.unwrap().dropped, 0);
@@ -84,7 +86,7 @@ async fn a_sweep_deletes_no_more_expired_keys_in_one_step_than_its_limit() {
     for key in 1..=5 {
         world.win(key, 1).await;
     }
-    world.pass(LEASE_US + TTL_US + 1).await;
+    world.pass(LEASE + TTL + Duration::from_micros(1)).await;
     let mut after = None;
     for dropped in [2, 2, 1] {
         let swept = world.driver().sweep(after, 2).await.unwrap();
@@ -99,16 +101,19 @@ async fn a_sweep_deletes_no_more_expired_keys_in_one_step_than_its_limit() {
 async fn leases_do_not_expire_during_an_outage_of_the_store() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
-    world.outage(LEASE_US + SECOND_US);
+    world.outage(LEASE + SECOND);
     world.driver().ping().await.unwrap();
-    let age = LEASE_US + SECOND_US;
-    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(in_progress(age, LEASE_US)));
-    world.pass(LEASE_US - 1).await;
-    let refused = Reply::NotClaimed(in_progress(age + LEASE_US - 1, 1));
+    let age = LEASE + SECOND;
+    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(in_progress(age, LEASE)));
+    world.pass(LEASE - Duration::from_micros(1)).await;
+    let refused = Reply::NotClaimed(in_progress(
+        age + LEASE - Duration::from_micros(1),
+        Duration::from_micros(1),
+    ));
     assert_eq!(world.claim(1, 2).await, refused);
-    let renewed = Reply::Renewed { lease_left_us: LEASE_US };
+    let renewed = Reply::Renewed { lease_left: LEASE };
     assert_eq!(world.renew(1, &ticket).await, renewed, "its owner has come back");
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     assert_eq!(world.win(1, 2).await.attempt, 2, "served all the time: lost");
 }
 
@@ -116,14 +121,14 @@ async fn leases_do_not_expire_during_an_outage_of_the_store() {
 async fn a_claim_detects_a_past_store_outage_without_waiting_for_a_ping_of_the_store() {
     let world = World::start().await;
     world.win(1, 1).await;
-    world.pass(LEASE_US - SILENCE_US).await;
-    world.outage(SILENCE_US + 1);
-    let refused = Reply::NotClaimed(in_progress(LEASE_US + 1, LEASE_US));
+    world.pass(LEASE - SILENCE).await;
+    world.outage(SILENCE + Duration::from_micros(1));
+    let refused = Reply::NotClaimed(in_progress(LEASE + Duration::from_micros(1), LEASE));
     assert_eq!(world.claim(1, 2).await, refused);
 
     let world = World::start().await;
     world.win(1, 1).await;
-    world.pass(LEASE_US - SILENCE_US).await;
-    world.outage(SILENCE_US);
+    world.pass(LEASE - SILENCE).await;
+    world.outage(SILENCE);
     assert_eq!(world.win(1, 2).await.attempt, 2, "no longer than servers may be late");
 }

@@ -10,7 +10,7 @@ use latchkey_state::{
     Change, Collection, Kept, Name, Store as _, StoreError, Swapped, Value, Write,
 };
 
-use crate::support::{LEASE_US, World, claim, claiming, fail, identity, in_time, response};
+use crate::support::{LEASE, World, claim, claiming, fail, identity, in_time, response};
 
 /// How a record can be damaged.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +56,7 @@ async fn refuses_everything(kind: Damage) {
     let ticket = world.win(1, 1).await;
     let seen = world.seen(1).await;
     world.win(2, 1).await;
-    world.pass(LEASE_US).await;
+    world.pass(LEASE).await;
     damage(&world, identity(1), kind).await;
     let before = present(&world, identity(1)).await;
 

@@ -12,7 +12,7 @@ use latchkey_state::driver::ReadLimits;
 use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
-use crate::support::{SECOND_US, TTL_US, World, claim, claim_under, claiming, fail, in_time};
+use crate::support::{SECOND, TTL, World, claim, claim_under, claiming, fail, in_time};
 
 const STEP: usize = 50;
 const STUCK: Range<u16> = 0..40;
@@ -129,7 +129,7 @@ async fn the_store_drops_no_retryable_key_with_an_unknown_outcome_before_its_exp
 {
     let world = crowded_world().await;
     sweep(&world).await;
-    world.pass(TTL_US + 600 * SECOND_US).await;
+    world.pass(TTL + 600 * SECOND).await;
     assert!(world.driver().drop_finished(10_000).await.unwrap().entries > REJECTED.len() - STEP);
     sweep(&world).await;
     let undecided = STUCK.len() + UNKNOWN.len();

@@ -1,6 +1,6 @@
 //! Tests the list of suspected duplicates: requests that may have run twice.
 
-use latchkey_core::time::DAY_US;
+use latchkey_core::time::DAY;
 use latchkey_core::transition::duplicates::Cause;
 use latchkey_state::duplicates::{Duplicate, List};
 use latchkey_state::{Driver, StoreClock};
@@ -48,7 +48,7 @@ pub(crate) async fn suspected_duplicates_survive_a_server_restart_until_they_are
     fixture: impl Fixture,
 ) {
     let first_server = start_server(&fixture).await;
-    let then_us = first_server.moment().now.0 - 40 * DAY_US;
+    let then_us = first_server.moment().now.0 - 40 * DAY;
     let newest_first: Vec<_> =
         (0..600).rev().map(|number| entry(then_us + number, Cause::UnknownOutcome)).collect();
     let released = vec![entry(then_us + 300, Cause::Release)];

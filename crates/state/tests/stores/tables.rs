@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::time::HOUR_US;
+use latchkey_core::time::HOUR;
 use latchkey_state::collections::{End, ExpiryRule};
 use latchkey_state::tables::{RowChange, Sweep, Table};
 use latchkey_state::{
@@ -33,7 +33,7 @@ pub(crate) async fn the_shared_sweep_deletes_expired_rows_of_every_table_that_de
     fixture: impl Fixture,
 ) {
     let (driver, store) = (start_driver(&fixture).await, fixture.store());
-    let in_an_hour_us = driver.moment().now.plus(HOUR_US).0;
+    let in_an_hour_us = driver.moment().now.plus(HOUR).0;
     let is_expired = |number: u8| number.is_multiple_of(4);
     let mut live_names: Vec<_> = (0..=u8::MAX).filter(|it| !is_expired(*it)).map(name).collect();
     live_names.sort();

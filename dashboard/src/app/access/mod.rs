@@ -115,7 +115,7 @@ fn token_row(confirming: Confirming, token: &TokenInfo) -> AnyView {
             .into_any()
     });
     let expires = match token.expires_at_us {
-        Some(at_us) => view! { <Expiry app at_us /> }.into_any(),
+        Some(at) => view! { <Expiry app at /> }.into_any(),
         None => "Never".into_any(),
     };
 
@@ -133,7 +133,7 @@ fn token_row(confirming: Confirming, token: &TokenInfo) -> AnyView {
             <td class="wraps">{role}", "<span class="faint">{may}</span></td>
             <td data-label="Namespaces">{namespaces(&token.namespaces)}</td>
             <td data-label="Bodies">{bodies}</td>
-            <td data-label="Created"><Ago app at_us=token.created_at_us /></td>
+            <td data-label="Created"><Ago app at=token.created_at_us /></td>
             <td data-label="Expires">{expires}</td>
             <td data-label="ID"><code>{token.id.clone()}</code></td>
             <td><ConfirmButton confirming class="small" question=revoke /></td>
@@ -161,7 +161,7 @@ fn session_row(confirming: Confirming, session: &SessionInfo) -> AnyView {
         <tr>
             <th scope="row">{session.actor.clone()}</th>
             <TextCell label="From" text=session.address.clone() />
-            <td data-label="Last used"><Ago app=confirming.app at_us=session.used_at_us /></td>
+            <td data-label="Last used"><Ago app=confirming.app at=session.used_at_us /></td>
             <td><ConfirmButton confirming class="small" question=end /></td>
         </tr>
     }

@@ -1,5 +1,6 @@
 //! Small wrappers around the browser's API.
 
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 use wasm_bindgen::{JsCast as _, JsValue};
 use wasm_bindgen_futures::JsFuture;
@@ -58,19 +59,19 @@ pub(crate) fn to_local(at_s: u64) -> u64 {
 }
 
 /// A time in UTC as machines read it: `2025-12-31T23:59:59.007Z`.
-pub(crate) fn iso(at_us: u64) -> String {
-    date(at_us as f64 / 1e6).to_iso_string().into()
+pub(crate) fn iso(at: StoreTime) -> String {
+    date(at.0 as f64 / 1e6).to_iso_string().into()
 }
 
 /// A time in the browser's zone, in the format of a `datetime-local` field: `2025-12-31T23:59:59`.
-pub(crate) fn local_time(at_us: u64) -> String {
-    iso(to_local(at_us / 1_000_000) * 1_000_000).get(..19).unwrap_or_default().to_owned()
+pub(crate) fn local_time(at: StoreTime) -> String {
+    iso(StoreTime::from_unix_s(to_local(at.unix_s()))).get(..19).unwrap_or_default().to_owned()
 }
 
-/// The time in `text`, in µs since the Unix epoch. Without a zone, it is in the browser's.
-pub(crate) fn parse_time(text: &str) -> Option<u64> {
+/// The time in `text`. Without a zone, it is in the browser's.
+pub(crate) fn parse_time(text: &str) -> Option<StoreTime> {
     let at_ms = js_sys::Date::parse(text);
-    (at_ms >= 0.0).then_some((at_ms * 1e3) as u64)
+    (at_ms >= 0.0).then_some(StoreTime((at_ms * 1e3) as u64))
 }
 
 /// The name of the browser's time zone, such as `Europe/Berlin`.

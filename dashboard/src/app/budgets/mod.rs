@@ -215,8 +215,7 @@ fn limit(budget: &BudgetView) -> String {
     let share = percent((budget.ratio * 1_000.0).round() as u64);
     let mut text = format!("{share} + {}/s", count(budget.min_per_s.into()));
     if let Some(raise) = &budget.raise {
-        text +=
-            &format!(", raised by {}/s until {}", raise.per_s, clock(raise.until_us / 1_000_000));
+        text += &format!(", raised by {}/s until {}", raise.per_s, clock(raise.until_us.unix_s()));
     }
     text
 }

@@ -55,7 +55,7 @@ fn row(confirming: Confirming, link: &ReportLinkInfo) -> AnyView {
             <td data-label="Namespace">{namespace}</td>
             <TextCell label="Created by" text=link.actor.clone() />
             <td class="reason" data-label="Reason">{link.reason.clone()}</td>
-            <td data-label="Expires"><Expiry app=confirming.app at_us=link.expires_at_us /></td>
+            <td data-label="Expires"><Expiry app=confirming.app at=link.expires_at_us /></td>
             <td><ConfirmButton confirming class="small" question=revoke /></td>
         </tr>
     }

@@ -150,7 +150,7 @@ fn key_row(app: App, key: &KeyConflicts) -> AnyView {
             <NumberCell label="Rejected" text=rejected />
             <TextCell label="Rule" text=key.rule.clone() />
             <TextCell label="Client" text=words::client(&key.client) />
-            <td data-label="Last"><Ago app at_us=key.in_window.last_at_us /></td>
+            <td data-label="Last"><Ago app at=key.in_window.last_at_us /></td>
         </tr>
     }
     .into_any()

@@ -2,6 +2,7 @@
 
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -36,14 +37,14 @@ pub(crate) fn of_key<'a>(
 
 /// The sentence of `doubt`. "Still working" ends by itself at `may_run_until_us`, so until then it
 /// says how long to wait.
-fn fact(app: App, doubt: &Doubt, may_run_until_us: Option<u64>) -> AnyView {
+fn fact(app: App, doubt: &Doubt, may_run_until: Option<StoreTime>) -> AnyView {
     let fact = with_local_times(&doubt.fact);
-    let until_us = match may_run_until_us {
-        Some(until_us) if doubt.kind == DoubtKind::StillWorking => until_us,
+    let until = match may_run_until {
+        Some(until) if doubt.kind == DoubtKind::StillWorking => until,
         _ => return fact.into_any(),
     };
 
-    let wait = Memo::new(move |_| time::wait(until_us, app.store_now()));
+    let wait = Memo::new(move |_| time::wait(until, app.store_now()));
     live(move || wait.get().map_or_else(|| fact.clone(), |wait| format!("{wait} {STILL_WORKING}")))
 }
 

@@ -11,8 +11,8 @@ use crate::logic::time;
 
 /// For example `POST /v1/messages, 500, 15:23:07 to 15:24:10, 128 keys`, in the browser's zone.
 pub(super) fn title(app: App, group: &StuckGroup) -> String {
-    let now_us = untrack(|| app.store_now());
-    in_reading_order(&group.title(|at_us| time::clock_with_day(at_us, now_us, dom::to_local)))
+    let now = untrack(|| app.store_now());
+    in_reading_order(&group.title(|at| time::clock_with_day(at, now, dom::to_local)))
 }
 
 /// Explains the periods in titles.
@@ -33,9 +33,9 @@ pub(super) fn GroupNotes(
         group.earlier_unknown.then(|| view! { <p class="group-warning">{EARLIER_UNKNOWN}</p> });
     // A dialog does not load its groups again.
     let waiting = Memo::new(move |_| {
-        let now_us = app.store_now();
-        let has_ended = group.wait_until_us.is_some_and(|until_us| until_us <= now_us);
-        if has_ended { None } else { group.waiting(now_us) }
+        let now = app.store_now();
+        let has_ended = group.wait_until_us.is_some_and(|until| until <= now);
+        if has_ended { None } else { group.waiting(now) }
     });
 
     view! {

@@ -6,6 +6,7 @@ use latchkey_api::settlements::{
     FILE_BYTES_MAX, PreviewSettlement, SettleChoices, Settlement, SettlementPreview,
     StartSettlement,
 };
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 use wasm_bindgen::{JsCast as _, JsValue};
 use wasm_bindgen_futures::JsFuture;
@@ -53,7 +54,7 @@ pub(super) struct ChosenFile {
     name: String,
     base64: String,
     /// When it was last saved, in µs on the browser's clock.
-    pub(super) saved_at_us: u64,
+    pub(super) saved_at: StoreTime,
 }
 
 /// Whether the preview that is under way is still wanted.
@@ -157,8 +158,8 @@ impl Draft {
                 return self.error.set(Some(DraftError::File(why)));
             };
 
-            let saved_at_us = (file.last_modified() * 1e3) as u64;
-            let chosen = ChosenFile { name: file.name(), base64, saved_at_us };
+            let saved_at = StoreTime((file.last_modified() * 1e3) as u64);
+            let chosen = ChosenFile { name: file.name(), base64, saved_at };
             // `try_set_value` hands the value back if the page is gone.
             let is_page_open = self.file.try_set_value(chosen).is_none();
             if is_page_open {

@@ -112,7 +112,7 @@ fn SettlementCard(
 ) -> impl IntoView {
     let app = confirming.app;
     let delete = delete_question(&initial);
-    let Settlement { id, name, reason, started_at_us, changes, .. } = initial;
+    let Settlement { id, name, reason, started_at_us: started_at, changes, .. } = initial;
     let state = Memo::new(move |_| current.get().state);
     let last_failure = RwSignal::new(None::<Failure>);
     on_change(move || state.get(), move || app.announce(current.get_untracked().summary));
@@ -145,7 +145,7 @@ fn SettlementCard(
         <div class="card settlement" id=element_id tabindex="-1">
             <div class="preview-key"><h3>{name}</h3>{live(badge)}</div>
             <p class="faint">
-                {live(move || current.get().actor)}", "<Ago app at_us=started_at_us />": "{reason}
+                {live(move || current.get().actor)}", "<Ago app at=started_at />": "{reason}
             </p>
             <progress
                 aria-label="Keys with a result"

@@ -2,6 +2,7 @@
 //! says "failed" must not unblock a key whose later attempt may have paid.
 
 use latchkey_api::settlements::MissingChoice;
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use super::Draft;
@@ -86,16 +87,16 @@ fn ExportTimeField(draft: Draft) -> impl IntoView {
     // Only the button sets this. Previews must not replace what you are typing.
     let shown = RwSignal::new(stated.map(dom::local_time).unwrap_or_default());
 
-    let set_time = move |at_us: Option<u64>| {
-        draft
-            .choices
-            .update(|choices| choices.exported_at = at_us.map(dom::iso).unwrap_or_default());
+    let set_time = move |at: Option<StoreTime>| {
+        draft.choices.update(|choices| choices.exported_at = at.map(dom::iso).unwrap_or_default());
     };
     let use_saved_time = move |_| {
-        let saved_at_us = draft.file.with_value(|file| file.saved_at_us);
-        shown.set(dom::local_time(saved_at_us));
+        let saved_at = draft.file.with_value(|file| file.saved_at);
+        shown.set(dom::local_time(saved_at));
         // The save time is on the browser's clock. Convert it to the store's, which times the keys.
-        set_time(Some(saved_at_us.saturating_add_signed(draft.app.ahead_us.get_untracked())));
+        set_time(Some(StoreTime(
+            saved_at.0.saturating_add_signed(draft.app.ahead_us.get_untracked()),
+        )));
         draft.refresh_preview();
     };
 

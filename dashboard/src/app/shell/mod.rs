@@ -127,8 +127,8 @@ fn poll_stuck_keys(app: App) {
         fetch::get("/statistics?minutes=1&by=total&spans=false").await.map(Some)
     };
     let on_response = move |statistics: Option<Statistics>| {
-        let Some(Statistics { now_us, open, .. }) = statistics else { return };
-        app.sync_clock(now_us);
+        let Some(Statistics { now_us: now, open, .. }) = statistics else { return };
+        app.sync_clock(now);
         // `more` says that the store has more keys than the server counted, as in "1000+ stuck".
         app.stuck.set(Some(StuckKeys { count: open.stuck, more: open.more }));
     };

@@ -7,6 +7,7 @@ use latchkey_api::keys::stored_errors::{
     ListedError, ReplayedError, ReplayedErrorList, StoredCount,
 };
 use latchkey_api::text::count;
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use super::App;
@@ -87,8 +88,8 @@ fn without_numbers(error: &ReplayedError) -> ReplayedError {
     ReplayedError {
         replays: 0,
         run: 0,
-        first_at_us: 0,
-        last_at_us: 0,
+        first_at_us: StoreTime(0),
+        last_at_us: StoreTime(0),
         rerun_at_us: None,
         ..error.clone()
     }
@@ -136,13 +137,13 @@ fn row(
         let ListedError { error, stored, .. } = listed;
         let rerun = error
             .rerun_at_us
-            .map(|at_us| view! { ". Allowed to run again "<Ago app at_us /> }.into_any());
+            .map(|at| view! { ". Allowed to run again "<Ago app at /> }.into_any());
         Some(view! {
             <NumberCell label="Stored" text=count(stored.map_or(0, |stored| stored.keys)) />
             <NumberCell label="Replays" text=count(error.replays) />
             <NumberCell label="In a run" text=count(error.run) />
             <TextCell label="Stored from" text=period />
-            <td data-label="Last seen"><Ago app at_us=error.last_at_us />{rerun}</td>
+            <td data-label="Last seen"><Ago app at=error.last_at_us />{rerun}</td>
         })
     });
 

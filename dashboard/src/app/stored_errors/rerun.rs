@@ -1,9 +1,12 @@
 //! The dialog that deletes keys whose stored result is an error, so that their next retry runs
 //! instead of getting that error again. It shows a preview first, and then makes the change.
 
+use std::time::Duration;
+
 use latchkey_api::keys::requests::RequestCount;
 use latchkey_api::keys::rerun::{Rerun, RerunPreview, RerunResult, StoredErrors, WARNING};
 use latchkey_api::keys::stored_errors::ReplayedError;
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -199,8 +202,8 @@ fn text(field: RwSignal<String>) -> Option<String> {
     given(field.get_untracked().trim().to_owned())
 }
 
-/// The start of the minute in a field, in µs. `None` if the field is empty.
-fn minute_us(field: RwSignal<String>) -> Option<u64> {
+/// The start of the minute in a field. `None` if the field is empty.
+fn minute(field: RwSignal<String>) -> Option<StoreTime> {
     dom::parse_time(&field.get_untracked())
 }
 
@@ -250,15 +253,15 @@ impl Form {
 
     /// Which stored errors the fields select. "Until" includes its whole minute.
     fn selection(self) -> StoredErrors {
-        const MINUTE_US: u64 = 60_000_000;
+        const MINUTE: Duration = Duration::from_mins(1);
         StoredErrors {
             method: text(self.method),
             path: text(self.path),
             host: text(self.host),
             client: text(self.client),
             location: text(self.location),
-            from_us: minute_us(self.from),
-            until_us: minute_us(self.until).map(|start_us| start_us.saturating_add(MINUTE_US - 1)),
+            from_us: minute(self.from),
+            until_us: minute(self.until).map(|start| start.plus(MINUTE - Duration::from_micros(1))),
             after: self.next.get_value(),
             ..self.dialog.errors.get_value()
         }

@@ -230,7 +230,7 @@ fn OrdersPaidTwice(app: App, observations: Memo<ObservationList>) -> impl IntoVi
                 <td>{words::client(&order.client).to_owned()}</td>
                 <td class="number">{count(order.payments)}</td>
                 <td class="reason"><code>{order.request_ids.join(", ")}</code></td>
-                <td><Ago app at_us=order.last_at_us /></td>
+                <td><Ago app at=order.last_at_us /></td>
             </tr>
         }
         .into_any()
@@ -279,7 +279,7 @@ fn request_row(app: App, request: &ObservedRequest) -> AnyView {
             <td>{words::client(&request.client).to_owned()}</td>
             <td class="number">{count(request.count)}</td>
             <td class="reason"><code>{ids.join(", ")}</code></td>
-            <td><Ago app at_us=request.last_at_us /></td>
+            <td><Ago app at=request.last_at_us /></td>
         </tr>
     }
     .into_any()
@@ -297,7 +297,7 @@ fn UnclearRequests(app: App, observations: Memo<ObservationList>) -> impl IntoVi
                 <td>{unclear.rule}</td>
                 <td class="number">{count(unclear.count)}</td>
                 <td class="reason"><code>{unclear.request_id}</code></td>
-                <td><Ago app at_us=unclear.last_at_us /></td>
+                <td><Ago app at=unclear.last_at_us /></td>
             </tr>
         }
     };

@@ -3,6 +3,7 @@
 
 use latchkey_api::overview::rules::RuleRow;
 use latchkey_api::statistics::Outcomes;
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use super::Data;
@@ -99,7 +100,7 @@ fn cells(app: App, row: &RuleRow, query: &str) -> AnyView {
         _ => "\u{2013}".to_owned(),
     };
     let last_success = match (row.last_success_s, row.mode.as_str()) {
-        (Some(at_s), _) => view! { <Ago app at_us=at_s * 1_000_000 /> }.into_any(),
+        (Some(at_s), _) => view! { <Ago app at=StoreTime::from_unix_s(at_s) /> }.into_any(),
         (None, "enforce" | "mixed") => "None in 24 h".into_any(),
         (None, _) => "\u{2013}".into_any(),
     };

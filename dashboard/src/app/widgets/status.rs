@@ -1,5 +1,6 @@
 //! The top of a page: its tabs, and whether the page is up to date, with a button to pause.
 
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use super::icons;
@@ -100,6 +101,6 @@ pub(crate) fn PollStatus(app: App, poll: Poll) -> impl IntoView {
 /// The suffix that says how old the page's data is. `at_ms` is the time of the last response.
 fn as_of(app: App, at_ms: Option<u64>) -> String {
     let Some(at_ms) = at_ms else { return String::new() };
-    let ago = time::age(at_ms * 1_000, app.second.get() * 1_000);
+    let ago = time::age(StoreTime(at_ms * 1_000), StoreTime(app.second.get() * 1_000));
     format!(" \u{b7} as of {ago} ago")
 }

@@ -1,5 +1,6 @@
 //! Times in the browser's zone, and ages that are kept up to date.
 
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use super::badges::Badge;
@@ -14,9 +15,9 @@ use crate::logic::words::Tone;
 pub(crate) fn Ago(
     app: App,
     /// When it happened, on the store's clock.
-    at_us: u64,
+    at: StoreTime,
 ) -> impl IntoView {
-    view! { <Age app at_us />" ago" }
+    view! { <Age app at />" ago" }
 }
 
 /// How old something is, kept up to date, with its date and time.
@@ -24,10 +25,10 @@ pub(crate) fn Ago(
 pub(crate) fn Age(
     app: App,
     /// When it began, on the store's clock.
-    at_us: u64,
+    at: StoreTime,
 ) -> impl IntoView {
-    let text = move || time::age(at_us, app.store_now());
-    view! { <time datetime=dom::iso(at_us) title=date_and_time(at_us)>{live(text)}</time> }
+    let text = move || time::age(at, app.store_now());
+    view! { <time datetime=dom::iso(at) title=date_and_time(at)>{live(text)}</time> }
 }
 
 /// How long something still works, kept up to date, or that it has expired.
@@ -35,21 +36,21 @@ pub(crate) fn Age(
 pub(crate) fn Expiry(
     app: App,
     /// When it expires, on the store's clock.
-    at_us: u64,
+    at: StoreTime,
 ) -> impl IntoView {
-    let left = Memo::new(move |_| time::left(at_us, app.store_now()));
+    let left = Memo::new(move |_| time::left(at, app.store_now()));
     let text = move || match left.get() {
         Some(left) => format!("In {left}").into_any(),
         None => view! { <Badge text="Expired" tone=Tone::Bad /> }.into_any(),
     };
 
-    view! { <span title=date_and_time(at_us)>{live(text)}</span> }
+    view! { <span title=date_and_time(at)>{live(text)}</span> }
 }
 
 /// The date and the time of day in the browser's zone, to the second.
-pub(crate) fn date_and_time(at_us: u64) -> String {
-    let zone = time::zone(at_us / 1_000_000, dom::to_local);
-    format!("{} {zone}", dom::local_time(at_us).replace('T', " "))
+pub(crate) fn date_and_time(at: StoreTime) -> String {
+    let zone = time::zone(at.unix_s(), dom::to_local);
+    format!("{} {zone}", dom::local_time(at).replace('T', " "))
 }
 
 /// The time of day in the browser's zone, of seconds since the Unix epoch.

@@ -2,6 +2,7 @@
 
 use latchkey_api::csv::csv_line;
 use latchkey_api::keys::KeySummary;
+use latchkey_api::time::StoreTime;
 
 const HEADS: [&str; 13] = [
     "label",
@@ -23,7 +24,7 @@ const HEADS: [&str; 13] = [
 ///
 /// The file leaves the company, so it lacks the clients' own keys, which open stored responses.
 #[must_use]
-pub fn keys_file(keys: &[KeySummary], write_time: fn(u64) -> String) -> String {
+pub fn keys_file(keys: &[KeySummary], write_time: fn(StoreTime) -> String) -> String {
     let mut text = format!("\u{feff}{}\r\n", csv_line(&HEADS, ','));
     for key in keys {
         let cells: [&str; HEADS.len()] = [
@@ -58,7 +59,7 @@ mod tests {
         let (label, headline) = ("=1+1".to_owned(), Headline::Unknown.into());
         let file =
             keys_file(&[KeySummary { label, headline, ..key("0a", KeyState::Held) }], |at_us| {
-                at_us.to_string()
+                at_us.0.to_string()
             });
         let line =
             "'=1+1,3a0c8916,unknown,held,,,1000,anna,payments,POST /payments,4f961c32,test,0a";

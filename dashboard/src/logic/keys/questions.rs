@@ -21,6 +21,7 @@ pub fn tone(question: &AnsweredQuestion) -> Tone {
 #[cfg(test)]
 mod tests {
     use latchkey_api::keys::{KeyState, KeySummary};
+    use latchkey_api::time::StoreTime;
 
     use super::*;
     use crate::logic::gateways::tests::key;
@@ -37,7 +38,7 @@ mod tests {
     #[test]
     fn an_answer_in_trial_mode_is_shown_as_such() {
         let done = AnsweredQuestion {
-            at_us: 0,
+            at_us: StoreTime(0),
             count: 1,
             fence: 4,
             attempt: 1,

@@ -3,6 +3,7 @@
 
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
+use latchkey_api::time::StoreTime;
 
 /// Groups of equal results. Among 200 keys, nobody would find those that still need a person, so
 /// they come first.
@@ -27,7 +28,7 @@ pub fn groups(results: &[Operated]) -> Vec<Vec<&Operated>> {
 /// When the doubt about this key ends by itself. `None` if the key has no doubt, or any other
 /// doubt.
 #[must_use]
-pub fn doubt_ends_at_us(result: &Operated) -> Option<u64> {
+pub fn doubt_ends_at(result: &Operated) -> Option<StoreTime> {
     let only_waits = !result.doubts.is_empty()
         && result.doubts.iter().all(|doubt| doubt.kind == DoubtKind::StillWorking);
     if !only_waits {
@@ -40,7 +41,7 @@ pub fn doubt_ends_at_us(result: &Operated) -> Option<u64> {
 /// Whether two results can share a line. Their texts may differ in a time: when a doubt ends by
 /// itself, or when a resolved or kept key expires.
 fn are_equal(one: &Operated, other: &Operated) -> bool {
-    if doubt_ends_at_us(one).is_some() && doubt_ends_at_us(other).is_some() {
+    if doubt_ends_at(one).is_some() && doubt_ends_at(other).is_some() {
         return true;
     }
 
@@ -67,7 +68,10 @@ mod tests {
             name: String::new(),
             outcome: outcome.into(),
             detail: text.to_owned(),
-            key: Some(KeySummary { may_run_until_us: Some(7), ..key("a", KeyState::Held) }),
+            key: Some(KeySummary {
+                may_run_until_us: Some(StoreTime(7)),
+                ..key("a", KeyState::Held)
+            }),
             doubts: doubt.into_iter().collect(),
             note: None,
         }

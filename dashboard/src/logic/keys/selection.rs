@@ -49,7 +49,7 @@ impl Selection {
     /// The keys, the oldest first.
     #[must_use]
     pub fn keys(&self) -> Vec<KeySummary> {
-        let keys = most_first(self.keys.values().collect(), |key| u64::MAX - key.created_at_us);
+        let keys = most_first(self.keys.values().collect(), |key| u64::MAX - key.created_at_us.0);
         keys.into_iter().cloned().collect()
     }
 

@@ -7,7 +7,6 @@
 //! one point, so that the points fit the chart.
 
 use latchkey_api::latency::{BOUNDS_MS, percentile};
-
 use latchkey_api::statistics::{Statistics, Sums, Whole};
 
 mod shares;
@@ -133,6 +132,8 @@ pub fn quantile_ms(counts: &[u64], percent: u64) -> Option<u64> {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use latchkey_api::time::StoreTime;
+
     use super::*;
     use latchkey_api::statistics::{Ever, Open, Span};
 
@@ -151,7 +152,7 @@ pub(super) mod tests {
             wholes: Vec::new(),
             open: Open::default(),
             ever: Ever::default(),
-            now_us: 0,
+            now_us: StoreTime(0),
         }
     }
 
@@ -226,7 +227,7 @@ pub(super) mod tests {
             wholes,
             open,
             ever,
-            now_us: 0,
+            now_us: StoreTime(0),
         };
         let shown = points(&statistics).sums;
         assert_eq!([0, 2].map(|at| shown[at].outcomes().numbers()), [[0, 0, 0, 0, 1, 3], [0; 6]]);

@@ -4,18 +4,24 @@
 //! although the server has answered at once. It notices that by its late ticks. The time until a
 //! late tick is *lost*, and the rest is *working time*. Only working time counts against the server.
 
+use std::time::Duration;
+
+use latchkey_core::time::micros;
+
 use crate::engine::Engine;
 use crate::engine::execution::Stage;
+use crate::time::{Instant, millis};
 
 /// A call needs up to this many turns of the event loop, if it has to connect first. So a tick that
 /// is late by this part of `state.timeout_ms` can explain a timeout.
-const TURNS_PER_CALL: u64 = 5;
+const TURNS_PER_CALL: u32 = 5;
 
 /// Timers and short turns make each tick a little late, also in a worker with time to spare.
-const TIMER_SLACK_US: u64 = 10_000;
+const TIMER_SLACK: Duration = Duration::from_millis(10);
 
 /// How much of the past the share of delay remembers.
-const RECENT_US: u64 = 1_000_000;
+const RECENT: Duration = Duration::from_secs(1);
+const RECENT_US: u64 = micros(RECENT);
 
 /// With this share of delay, in percent, the worker itself is the slow part.
 const SLOW_PERCENT: u64 = 20;
@@ -38,18 +44,18 @@ pub enum SlowPart {
 pub(in crate::engine) struct Delay {
     /// `None` if the host's ticks say nothing about delay.
     timer: Option<Timer>,
-    lost_us: u64,
-    /// How late the ticks of about the last [`RECENT_US`] were, in all.
-    recent_us: u64,
+    lost: Duration,
+    /// How late the ticks of about the last [`RECENT`] were, in all.
+    recent: Duration,
 }
 
 /// Envoy's timer for the next tick.
 #[derive(Clone, Copy, Debug)]
 struct Timer {
-    started_us: u64,
-    due_us: u64,
-    /// Up to when the wait for this tick is in `lost_us`.
-    counted_us: u64,
+    started_at: Instant,
+    due_at: Instant,
+    /// Up to when the wait for this tick is in `lost`.
+    counted_until: Instant,
 }
 
 impl SlowPart {
@@ -65,25 +71,25 @@ impl SlowPart {
 }
 
 impl Delay {
-    /// A clock that stands still while the worker loses time.
-    pub(in crate::engine) const fn working_us(&self, now_us: u64) -> u64 {
-        now_us.saturating_sub(self.lost_us)
+    /// How long the worker has run without losing time. It stands still while the worker is late.
+    pub(in crate::engine) const fn working(&self, now: Instant) -> Duration {
+        now.since(Instant::START).saturating_sub(self.lost)
     }
 
     /// All the time that the worker has lost since its start.
-    pub(in crate::engine) const fn lost_us(&self) -> u64 {
-        self.lost_us
+    pub(in crate::engine) const fn lost(&self) -> Duration {
+        self.lost
     }
 
     /// Counts the wait for the next tick as lost, if that tick is overdue. This runs before any
     /// input, so that no deadline is judged by a clock that has yet to be set back.
-    pub(in crate::engine) fn update(&mut self, now_us: u64, timeout_us: u64) {
-        let late_us = (timeout_us / TURNS_PER_CALL).max(TIMER_SLACK_US);
+    pub(in crate::engine) fn update(&mut self, now: Instant, timeout: Duration) {
+        let late = timeout.checked_div(TURNS_PER_CALL).unwrap_or_default().max(TIMER_SLACK);
         if let Some(timer) = &mut self.timer
-            && now_us >= timer.due_us.saturating_add(late_us)
+            && now >= timer.due_at.plus(late)
         {
-            self.lost_us = self.lost_us.saturating_add(now_us.saturating_sub(timer.counted_us));
-            timer.counted_us = now_us;
+            self.lost = self.lost.saturating_add(now.since(timer.counted_until));
+            timer.counted_until = now;
         }
     }
 
@@ -91,32 +97,33 @@ impl Delay {
         self.recent_percent() < PUNCTUAL_PERCENT
     }
 
-    /// Whether the worker is the slow part now, or has lost time since it had lost `lost_before_us`.
-    pub(in crate::engine) const fn was_slow_since(&self, lost_before_us: u64) -> bool {
-        self.lost_us > lost_before_us || self.recent_percent() >= SLOW_PERCENT
+    /// Whether the worker is the slow part now, or has lost time since it had lost `lost_before`.
+    pub(in crate::engine) fn was_slow_since(&self, lost_before: Duration) -> bool {
+        self.lost > lost_before || self.recent_percent() >= SLOW_PERCENT
     }
 
     const fn recent_percent(&self) -> u64 {
-        self.recent_us / (RECENT_US / 100)
+        micros(self.recent) / (RECENT_US / 100)
     }
 }
 
 impl Engine {
     /// Envoy has started its timer again, after a tick or for another period. Returns the time that
-    /// was lost in the wait for the former timer, in µs.
-    pub fn start_timer(&mut self, period_ms: u32, now_us: u64) -> u64 {
-        self.delay.update(now_us, self.timeout_us());
+    /// was lost in the wait for the former timer.
+    pub fn start_timer(&mut self, period_ms: u32, now: Instant) -> Duration {
+        self.delay.update(now, self.timeout());
 
-        let due_us = now_us.saturating_add(u64::from(period_ms).saturating_mul(1_000));
-        let timer = Timer { started_us: now_us, due_us, counted_us: now_us };
-        let Some(former) = self.delay.timer.replace(timer) else { return 0 };
+        let due_at = now.plus(millis(period_ms));
+        let timer = Timer { started_at: now, due_at, counted_until: now };
+        let Some(former) = self.delay.timer.replace(timer) else { return Duration::ZERO };
 
         // A moving sum, of which each interval replaces its share.
-        let overdue_us = now_us.saturating_sub(former.due_us).saturating_sub(TIMER_SLACK_US);
-        let older_us = RECENT_US.saturating_sub(now_us.saturating_sub(former.started_us));
-        let kept_us = self.delay.recent_us.saturating_mul(older_us) / RECENT_US;
-        self.delay.recent_us = kept_us.saturating_add(overdue_us).min(RECENT_US);
-        former.counted_us.saturating_sub(former.started_us)
+        let overdue = now.since(former.due_at).saturating_sub(TIMER_SLACK);
+        let older = RECENT.saturating_sub(now.since(former.started_at));
+        let kept_us = micros(self.delay.recent).saturating_mul(micros(older)) / RECENT_US;
+        let kept = Duration::from_micros(kept_us);
+        self.delay.recent = kept.saturating_add(overdue).min(RECENT);
+        former.counted_until.since(former.started_at)
     }
 
     /// Why requests find no place. `None` if they do, or if no part stands out.

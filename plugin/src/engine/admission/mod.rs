@@ -23,6 +23,7 @@ pub(super) mod response_sizes;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::time::Duration;
 
 use latchkey_core::config::{Config, Execute, ExecuteTo, Limits};
 
@@ -35,12 +36,13 @@ use super::policy::Policy;
 use super::{Command, Engine, Ledger, Usage};
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
+use crate::time::Instant;
 
 /// The most requests in a worker's queue. One client's usual share of it is several seconds' work.
 pub const QUEUED_MAX: u32 = 16_384;
 
 /// The longest that overload keeps a client waiting, well below the usual timeouts of clients.
-pub(super) const OVERLOAD_WAIT_MAX_US: u64 = 10_000_000;
+pub(super) const OVERLOAD_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// How many first claims a late worker has under way. Their work takes it some tens of ms.
 const LATE_WORKER_CLAIMS: usize = 64;
@@ -52,7 +54,7 @@ const REFUSED_CLIENTS_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub(super) struct Admission {
     /// When a queued request last got a place, in working time.
-    moved_us: u64,
+    moved: Duration,
     is_stalled: bool,
     refused_clients: Rc<BTreeSet<String>>,
 }
@@ -70,22 +72,22 @@ impl Engine {
     }
 
     /// Starts an execution for `request`, or queues it, or refuses it.
-    pub(super) fn submit(&mut self, request: NewRequest, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn submit(&mut self, request: NewRequest, now: Instant, out: &mut Vec<Command>) {
         let client = request.client();
         if !self.has_memory_for(client, request.bytes) {
             return self.refuse(&request, out);
         }
 
         let may_wait = request.policy().may_queue;
-        let is_next = !may_wait || (!self.queue.has_client(client) && self.takes_claims(now_us));
+        let is_next = !may_wait || (!self.queue.has_client(client) && self.takes_claims(now));
         let has_place = is_next && request.fits(&self.memory, &self.config.limits);
         let needs_to_step_aside = may_wait
             && (self.queue.waits_for_memory_like(&request) || !self.can_reserve_for(&request));
         if has_place && !needs_to_step_aside {
-            self.start_execution(request, now_us, out);
-        } else if !may_wait && self.is_outage(now_us) {
+            self.start_execution(request, now, out);
+        } else if !may_wait && self.is_outage(now) {
             self.give_up_without_claim(&request, out);
-        } else if may_wait && self.may_queue(client, now_us) {
+        } else if may_wait && self.may_queue(client, now) {
             let was_server_awaited = self.awaits_server();
             let waits_for = if has_place { WaitsFor::Memory } else { WaitsFor::Place };
             self.queue.push(NewRequest { was_server_awaited, ..request }, waits_for);
@@ -98,9 +100,9 @@ impl Engine {
     }
 
     /// Gives the free places to queued requests. Returns whether any has got one.
-    pub(super) fn admit_queued(&mut self, now_us: u64, out: &mut Vec<Command>) -> bool {
+    pub(super) fn admit_queued(&mut self, now: Instant, out: &mut Vec<Command>) -> bool {
         let mut has_admitted = false;
-        while self.queue.has_any(WaitsFor::Place) && self.takes_claims(now_us) {
+        while self.queue.has_any(WaitsFor::Place) && self.takes_claims(now) {
             let fits = |request: &NewRequest| request.fits(&self.memory, &self.config.limits);
             let Some(request) = self.queue.pop_next(WaitsFor::Place, fits) else { break };
             if !self.can_reserve_for(&request) {
@@ -108,9 +110,9 @@ impl Engine {
                 continue;
             }
 
-            self.log_queued(&request, now_us, out);
-            self.admission.moved_us = self.delay.working_us(now_us);
-            self.start_execution(request, now_us, out);
+            self.log_queued(&request, now, out);
+            self.admission.moved = self.delay.working(now);
+            self.start_execution(request, now, out);
             has_admitted = true;
         }
         has_admitted
@@ -141,38 +143,38 @@ impl Engine {
     }
 
     /// Answers the queued requests that have waited too long.
-    pub(super) fn time_out_queued(&mut self, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn time_out_queued(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.queue.drop_gone();
-        self.time_out_those_waiting_for(WaitsFor::Place, now_us, out);
-        self.time_out_those_waiting_for(WaitsFor::Memory, now_us, out);
+        self.time_out_those_waiting_for(WaitsFor::Place, now, out);
+        self.time_out_those_waiting_for(WaitsFor::Memory, now, out);
     }
 
     fn time_out_those_waiting_for(
         &mut self,
         waits_for: WaitsFor,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         // After a failed call, probes will show whether this is an outage or overload.
-        let is_outage = self.is_outage(now_us);
+        let is_outage = self.is_outage(now);
         let is_cause_known = is_outage || !self.health.is_in_doubt();
         // A service may need seconds for a large response, so a wait for memory shows no stall.
         let can_be_in_vain = is_cause_known && (is_outage || waits_for == WaitsFor::Place);
 
-        let patience_us = self.client_wait_max_us();
-        let working_us = self.delay.working_us(now_us);
-        let moved_us = self.admission.moved_us;
+        let patience = self.client_wait_max();
+        let working = self.delay.working(now);
+        let moved = self.admission.moved;
         let has_waited_in_vain = |request: &NewRequest| {
-            let waited_us = working_us.saturating_sub(request.arrived_working_us.max(moved_us));
-            can_be_in_vain && waited_us >= patience_us
+            let waited = working.saturating_sub(request.arrived_working.max(moved));
+            can_be_in_vain && waited >= patience
         };
-        let wait_max_us = OVERLOAD_WAIT_MAX_US.saturating_add(patience_us);
+        let wait_max = OVERLOAD_WAIT_MAX.saturating_add(patience);
         let overdue = self.queue.take_overdue(waits_for, |request| {
-            has_waited_in_vain(request) || now_us.saturating_sub(request.arrived_us) >= wait_max_us
+            has_waited_in_vain(request) || now.since(request.arrived_at) >= wait_max
         });
 
         for request in overdue {
-            self.log_queued(&request, now_us, out);
+            self.log_queued(&request, now, out);
             if is_outage && self.came_in_outage(&request) && has_waited_in_vain(&request) {
                 self.give_up_without_claim(&request, out);
             } else {
@@ -184,8 +186,8 @@ impl Engine {
 
     /// Whether the server has owed an answer ever since `request` came. Otherwise overload has kept
     /// it from a claim that might have succeeded.
-    const fn came_in_outage(&self, request: &NewRequest) -> bool {
-        request.was_server_awaited && request.arrived_working_us >= self.health.answered_us()
+    fn came_in_outage(&self, request: &NewRequest) -> bool {
+        request.was_server_awaited && request.arrived_working >= self.health.answered()
     }
 
     /// Whether an operation is about to leave or has no reply yet, or the latest call has failed.
@@ -197,7 +199,7 @@ impl Engine {
 
     /// Refuses queued requests while the responses of admitted ones need their memory, and forgets
     /// the refused clients for which there is room again.
-    pub(super) fn balance_queue(&mut self, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn balance_queue(&mut self, now: Instant, out: &mut Vec<Command>) {
         for waits_for in [WaitsFor::Memory, WaitsFor::Place] {
             while !self.queue.is_empty()
                 && self.usage().bytes > self.config.limits.bytes_max
@@ -213,9 +215,9 @@ impl Engine {
         let has_room = |client: &String| {
             let needed = Usage { executions: 1, bytes: 0 };
             let has_place = !self.queue.has_client(client)
-                && self.takes_claims(now_us)
+                && self.takes_claims(now)
                 && self.memory.has_room(client, needed, &self.config.limits);
-            has_place || self.may_queue(client, now_us)
+            has_place || self.may_queue(client, now)
         };
         if self.admission.refused_clients.iter().any(has_room) {
             self.admission.refused_clients = Rc::default();
@@ -223,10 +225,10 @@ impl Engine {
     }
 
     /// Whether any client's request could be claimed now.
-    fn takes_claims(&self, now_us: u64) -> bool {
+    fn takes_claims(&self, now: Instant) -> bool {
         self.lanes.usual.len() < OPERATIONS_MAX
             && self.memory.total().executions < self.config.limits.executions_max.into()
-            && !self.is_outage(now_us)
+            && !self.is_outage(now)
             && (self.delay.is_punctual() || self.claims_under_way() < LATE_WORKER_CLAIMS)
     }
 
@@ -242,8 +244,8 @@ impl Engine {
     }
 
     /// An outage uses up no limit: its requests wait for a probe even if the queue has stalled.
-    fn may_queue(&self, client: &str, now_us: u64) -> bool {
-        if self.admission.is_stalled && !self.is_outage(now_us) {
+    fn may_queue(&self, client: &str, now: Instant) -> bool {
+        if self.admission.is_stalled && !self.is_outage(now) {
             return false;
         }
 
@@ -252,14 +254,14 @@ impl Engine {
     }
 
     /// Starts the execution of a `request` that fits, and counts its memory.
-    fn start_execution(&mut self, request: NewRequest, now_us: u64, out: &mut Vec<Command>) {
+    fn start_execution(&mut self, request: NewRequest, now: Instant, out: &mut Vec<Command>) {
         self.admission.is_stalled = false;
-        let waited_us = self.delay.working_us(now_us).saturating_sub(request.arrived_working_us);
-        let give_up_us = now_us.saturating_add(self.client_wait_max_us().saturating_sub(waited_us));
+        let waited = self.delay.working(now).saturating_sub(request.arrived_working);
+        let give_up_at = now.plus(self.client_wait_max().saturating_sub(waited));
         let may_wait = request.policy().may_queue;
         let reserved = request.reservation(&self.response_sizes, &self.config.limits);
 
-        let NewRequest { stream, guarded, cluster, bytes, arrived_us, .. } = request;
+        let NewRequest { stream, guarded, cluster, bytes, arrived_at, .. } = request;
         let Some(rule) = self.config.rules.get(guarded.rule) else { return };
         // In detached mode the filter calls the upstream itself, through the rule's cluster or the
         // route's. In attached mode Envoy's router sends the request, so the cluster is unused.
@@ -270,33 +272,33 @@ impl Engine {
             }
         };
         // If the server has just told an identical request to wait, this one need not ask again.
-        let joins_waiters = rule.on_conflict.wait_ms > 0 && self.can_join_waiters(&guarded, now_us);
+        let joins_waiters = rule.on_conflict.wait_ms > 0 && self.can_join_waiters(&guarded, now);
 
         let id = self.allocate_id();
         let mut execution =
-            Box::new(Execution::new(stream, *guarded, bytes, cluster, arrived_us, give_up_us));
-        execution.lost_before_us = self.delay.lost_us();
+            Box::new(Execution::new(stream, *guarded, bytes, cluster, arrived_at, give_up_at));
+        execution.lost_before = self.delay.lost();
         execution.reserved = reserved;
         self.memory.add_unchecked(execution.client(), bytes);
         self.memory.reserve(execution.client(), reserved);
         self.executions.insert(id, execution);
 
         if joins_waiters {
-            self.join_waiters(id, now_us, out);
+            self.join_waiters(id, now, out);
         } else if may_wait {
             self.lanes.push_new_claim(id);
         } else {
             // The report of a double click's first request must not overtake this claim.
-            self.enqueue(id, None, now_us);
+            self.enqueue(id, None, now);
         }
     }
 
     /// The earliest deadline for a claim that is first sent now. Its wait so far counts only as far
     /// as the server has answered nobody, and it gets at least one call.
-    pub(super) fn first_claim_deadline_us(&self, now_us: u64) -> u64 {
-        let silent_us = self.delay.working_us(now_us).saturating_sub(self.health.answered_us());
-        let left_us = self.client_wait_max_us().saturating_sub(silent_us);
-        now_us.saturating_add(left_us.max(self.timeout_us()))
+    pub(super) fn first_claim_deadline(&self, now: Instant) -> Instant {
+        let silent = self.delay.working(now).saturating_sub(self.health.answered());
+        let left = self.client_wait_max().saturating_sub(silent);
+        now.plus(left.max(self.timeout()))
     }
 
     fn refuse(&self, request: &NewRequest, out: &mut Vec<Command>) {

@@ -7,10 +7,12 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
+use std::time::Duration;
 
 use super::response_sizes::Endpoint;
 use crate::engine::memory::Ledger;
 use crate::request::Guarded;
+use crate::time::Instant;
 
 /// A request that has no execution yet. Nothing about it has reached the server.
 #[derive(Debug)]
@@ -22,9 +24,9 @@ pub(in crate::engine) struct NewRequest {
     pub(in crate::engine) cluster: Option<String>,
     /// The memory that the request uses.
     pub(in crate::engine) bytes: u64,
-    pub(in crate::engine) arrived_us: u64,
-    /// The arrival on [`super::delay::Delay::working_us`]'s clock.
-    pub(in crate::engine) arrived_working_us: u64,
+    pub(in crate::engine) arrived_at: Instant,
+    /// The arrival on [`super::delay::Delay::working`]'s clock.
+    pub(in crate::engine) arrived_working: Duration,
     /// Whether the worker was waiting for the server when this request entered the queue. If not,
     /// other requests had taken its place, and no outage.
     pub(in crate::engine) was_server_awaited: bool,
@@ -124,7 +126,7 @@ impl Queue {
         self.ledger.add_unchecked(request.client(), request.bytes);
         let name = request.line(waits_for).into_owned();
         let line = self.parts(waits_for).0.by_name.entry(name).or_default();
-        line.insert(line.partition_point(|other| other.arrived_us <= request.arrived_us), request);
+        line.insert(line.partition_point(|other| other.arrived_at <= request.arrived_at), request);
     }
 
     /// Takes the next request in turn that `fits`, and whose client is still there.

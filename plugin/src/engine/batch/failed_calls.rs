@@ -5,6 +5,8 @@
 //! server, such as the claim of its key. Each has a deadline, after which it is *void*: it can no
 //! longer take effect.
 
+use std::time::Duration;
+
 use latchkey_core::http::classify::{Origin, Route, origin};
 use latchkey_core::wire::{NOT_APPLIED_HEADER, RawReply, read_reply};
 
@@ -12,25 +14,26 @@ use super::lanes::Batch;
 use crate::engine::execution::{Execution, Need, OperationState, Stage};
 use crate::engine::{CallResult, Command, Engine};
 use crate::metric::Metric;
+use crate::time::Instant;
 
 /// The longest backoff before an operation is resent to the server. It is a quarter of the shortest
 /// lease, so that a running request renews its lease in time when the server comes back.
-const PAUSE_MAX_US: u64 = 1_000_000;
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The longest backoff between retries of a claim's withdrawal. It is also capped at a sixth of the
 /// lease.
-const ABANDONED_PAUSE_MAX_US: u64 = 3_000_000;
+const ABANDONED_PAUSE_MAX: Duration = Duration::from_secs(3);
 
-/// The base of the backoff after a failed call to the server, in µs. The backoff doubles with each
+/// The base of the backoff after a failed call to the server. The backoff doubles with each
 /// failure.
-const PAUSE_MIN_US: u64 = 25_000;
+const PAUSE_MIN: Duration = Duration::from_millis(25);
 
-/// The longest pause after [`CallFailure::NotApplied`] while a client waits, in µs. By default that
+/// The longest pause after [`CallFailure::NotApplied`] while a client waits. By default that
 /// allows about 15 tries, and costs servers 10 connections a second for each worker if all have
 /// lost their store.
-const NOT_APPLIED_PAUSE_MAX_US: u64 = 100_000;
+const NOT_APPLIED_PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// More doublings of [`PAUSE_MIN_US`] would only exceed every cap, and could overflow the shift.
+/// More doublings of [`PAUSE_MIN`] would only exceed every cap, and could overflow the shift.
 const DOUBLINGS_MAX: u32 = 10;
 
 /// Whether a failed call to the server may have taken effect.
@@ -62,7 +65,7 @@ impl Engine {
         &mut self,
         batch: Batch,
         error: &CallError,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         // Resend the failed call's request counts with the next call: counting twice is better than
@@ -71,12 +74,12 @@ impl Engine {
         out.push(Command::Count(Metric::StateCallsFailed));
 
         // The worker's own delay can explain a timeout, which then says nothing about the server.
-        let is_delayed = error.failure == CallFailure::Unknown
-            && self.delay.was_slow_since(batch.lost_before_us);
+        let is_delayed =
+            error.failure == CallFailure::Unknown && self.delay.was_slow_since(batch.lost_before);
         let hint = if is_delayed { ". This worker itself was late" } else { "" };
-        self.warn(now_us, &format!("a call to the state failed: {}{hint}", error.message), out);
+        self.warn(now, &format!("a call to the state failed: {}{hint}", error.message), out);
 
-        self.health.note_failure(self.delay.working_us(batch.sent_us), is_delayed);
+        self.health.note_failure(self.delay.working(batch.sent_at), is_delayed);
 
         // Split the failed batch in two, because one of its operations may be the cause. Each
         // further failure halves it again, until the bad operation is alone. But smaller batches
@@ -90,22 +93,22 @@ impl Engine {
         for (index, id) in batch.executions.into_iter().enumerate() {
             let group = if index < half { first_group } else { second_group };
             if self.is_debugging {
-                self.log_operation(id, "none", now_us, out);
+                self.log_operation(id, "none", now, out);
             }
-            self.retry_later(id, error.failure, group, now_us);
+            self.retry_later(id, error.failure, group, now);
             self.remove_if_finished(id);
         }
     }
 
     /// Retries an operation that had no effect, usually because it arrived after its deadline. The
     /// backoff avoids a busy loop if the estimate of the store's clock stays wrong.
-    pub(in crate::engine) fn retry_void(&mut self, id: u64, now_us: u64) {
-        self.retry_later(id, CallFailure::Void, None, now_us);
+    pub(in crate::engine) fn retry_void(&mut self, id: u64, now: Instant) {
+        self.retry_later(id, CallFailure::Void, None, now);
     }
 
     /// Retries an operation that got no usable reply, and may have taken effect.
-    pub(in crate::engine) fn retry_unanswered(&mut self, id: u64, now_us: u64) {
-        self.retry_later(id, CallFailure::Unknown, None, now_us);
+    pub(in crate::engine) fn retry_unanswered(&mut self, id: u64, now: Instant) {
+        self.retry_later(id, CallFailure::Unknown, None, now);
     }
 
     /// Schedules the retry of an operation that got no reply, for a time when no earlier copy can
@@ -113,7 +116,7 @@ impl Engine {
     /// is one half of a failed batch.
     ///
     /// Ends the execution instead if its client has given up, and its claim surely was not granted.
-    fn retry_later(&mut self, id: u64, failure: CallFailure, group: Option<u64>, now_us: u64) {
+    fn retry_later(&mut self, id: u64, failure: CallFailure, group: Option<u64>, now: Instant) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
 
         let may_have_arrived = failure != CallFailure::NeverSent;
@@ -121,7 +124,7 @@ impl Engine {
             // The size of a stored response may be the cause, so send large ones singly for a
             // while.
             if need == Need::Report && execution.is_large() {
-                self.lanes.serial_until_us = execution.note_large_failure(now_us);
+                self.lanes.serial_until = execution.note_large_failure(now);
             }
             if need == Need::Claim {
                 execution.claim_may_have_landed = true;
@@ -134,34 +137,34 @@ impl Engine {
         }
 
         execution.tries = execution.tries.saturating_add(1);
-        let pause_ends_us = now_us.saturating_add(execution.pause_us());
-        let until_us = match failure {
+        let pause_ends_at = now.plus(execution.pause());
+        let until = match failure {
             // Keep the backoff short: each retry may reach a healthy server, and the client has a
             // short deadline.
             CallFailure::NotApplied if execution.stream.is_some() => {
-                pause_ends_us.min(now_us.saturating_add(NOT_APPLIED_PAUSE_MAX_US))
+                pause_ends_at.min(now.plus(NOT_APPLIED_PAUSE_MAX))
             }
-            CallFailure::NeverSent | CallFailure::NotApplied | CallFailure::Void => pause_ends_us,
+            CallFailure::NeverSent | CallFailure::NotApplied | CallFailure::Void => pause_ends_at,
             // The first copy may still be on its way, so wait until it is void.
-            CallFailure::Unknown => pause_ends_us.max(execution.void_us),
+            CallFailure::Unknown => pause_ends_at.max(execution.void_at),
         };
-        execution.operation = OperationState::Paused { until_us, group };
+        execution.operation = OperationState::Paused { until, group };
     }
 }
 
 impl Execution {
     /// The exponential backoff before the next call to the server, from the number of calls that
     /// got no reply.
-    fn pause_us(&self) -> u64 {
+    fn pause(&self) -> Duration {
         let doublings = self.tries.min(DOUBLINGS_MAX);
         // `Abandoning` withdraws a claim whose request was never sent. Until then, the key is
         // blocked.
-        let pause_max_us = if matches!(self.stage, Stage::Abandoning) {
-            (self.claim.terms.lease_us / 6).min(ABANDONED_PAUSE_MAX_US)
+        let pause_max = if matches!(self.stage, Stage::Abandoning) {
+            self.claim.terms.lease.checked_div(6).unwrap_or_default().min(ABANDONED_PAUSE_MAX)
         } else {
-            PAUSE_MAX_US
+            PAUSE_MAX
         };
-        PAUSE_MIN_US.saturating_mul(1 << doublings).min(pause_max_us)
+        PAUSE_MIN.saturating_mul(1 << doublings).min(pause_max)
     }
 }
 
@@ -213,7 +216,7 @@ pub(in crate::engine) fn read_call_result(result: CallResult) -> Result<RawReply
 /// The server's reply in the `body` of a response with status 200.
 fn decode_reply(body: &[u8]) -> Result<RawReply, CallError> {
     match read_reply(body) {
-        // Only our server sends `now_us`. One that does not ask for deliveries also misreads other
+        // Only our server sends `now`. One that does not ask for deliveries also misreads other
         // operations, so no request goes upstream even if it has granted a claim.
         Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => Err(CallError::new(
             CallFailure::NotApplied,

@@ -10,10 +10,12 @@
 //! separate calls, and split again if they fail.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use crate::engine::Engine;
 use crate::engine::execution::{Execution, Need, OperationState};
 use crate::metric::Unguarded;
+use crate::time::Instant;
 
 /// A queue of operations. Only operations of the same lane share a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +53,7 @@ impl Ready {
 #[derive(Debug)]
 pub(in crate::engine) struct Batch {
     pub(in crate::engine) executions: Vec<u64>,
-    pub(in crate::engine) sent_us: u64,
+    pub(in crate::engine) sent_at: Instant,
     pub(in crate::engine) lane: Lane,
     pub(in crate::engine) group: Option<u64>,
     /// The statistics that this call carries: counts of requests that had no key, or could not
@@ -60,19 +62,19 @@ pub(in crate::engine) struct Batch {
     /// How many of the operations are first claims of new requests.
     pub(in crate::engine) new_claims: usize,
     /// How much time the worker had lost when the call began.
-    pub(in crate::engine) lost_before_us: u64,
+    pub(in crate::engine) lost_before: Duration,
 }
 
 impl Batch {
-    pub(in crate::engine) fn new(lane: Lane, sent_us: u64) -> Self {
+    pub(in crate::engine) fn new(lane: Lane, sent_at: Instant) -> Self {
         Self {
             executions: Vec::new(),
-            sent_us,
+            sent_at,
             lane,
             group: None,
             reported: Unguarded::default(),
             new_claims: 0,
-            lost_before_us: 0,
+            lost_before: Duration::ZERO,
         }
     }
 }
@@ -92,7 +94,7 @@ pub(in crate::engine) struct Lanes {
     pub(in crate::engine) merged_up_to: u64,
     /// After a large outcome has failed to reach the server, large outcomes are sent one at a time
     /// until this time.
-    pub(in crate::engine) serial_until_us: u64,
+    pub(in crate::engine) serial_until: Instant,
 }
 
 impl Lane {
@@ -170,23 +172,23 @@ impl Lanes {
 
 impl Engine {
     /// Queues the execution's next operation for a call to the server.
-    pub(in crate::engine) fn enqueue(&mut self, id: u64, group: Option<u64>, now_us: u64) {
+    pub(in crate::engine) fn enqueue(&mut self, id: u64, group: Option<u64>, now: Instant) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.operation = OperationState::Queued;
-            let lane = Lane::of(execution, execution.needs(now_us));
+            let lane = Lane::of(execution, execution.needs(now));
             self.lanes.push(lane, Ready { execution: id, group });
         }
     }
 
     /// Chooses the lane of each execution in the slow lanes again. If its lease, the time for which
     /// it owns its key, has to be renewed by now, it moves to the usual lane for that renewal.
-    pub(in crate::engine) fn requeue_slow_lanes(&mut self, now_us: u64) {
+    pub(in crate::engine) fn requeue_slow_lanes(&mut self, now: Instant) {
         for lane in [Lane::Retries, Lane::Large, Lane::Background] {
             for Ready { execution, group } in std::mem::take(self.lanes.of(lane)) {
                 if let Some(queued) = self.executions.get(&execution)
                     && queued.operation == OperationState::Queued
                 {
-                    self.enqueue(execution, group, now_us);
+                    self.enqueue(execution, group, now);
                 }
             }
         }

@@ -9,6 +9,8 @@ mod failed_calls;
 pub(super) mod lanes;
 pub(super) mod pacing;
 
+use std::time::Duration;
+
 use latchkey_core::config::RuleMode;
 use latchkey_core::operation::{Event, Operation};
 use latchkey_core::time::StoreTime;
@@ -20,13 +22,14 @@ use self::pacing::Gathering;
 use super::execution::{Need, OperationState, Stage};
 use super::log::reply_name;
 use super::{CallResult, Command, Engine};
+use crate::time::{Instant, millis};
 
 /// The longest time without a call to the server. Then the gateway sends a heartbeat.
-const HEARTBEAT_US: u64 = 10_000_000;
+const HEARTBEAT: Duration = Duration::from_secs(10);
 
 /// The interval between the empty calls to the server that fetch the store's time, until one
-/// succeeds, in µs.
-const CLOCK_FETCH_INTERVAL_US: u64 = 250_000;
+/// succeeds.
+const CLOCK_FETCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The most operations in one call. With a small stored response for each claim, the reply stays
 /// far below its size limit.
@@ -39,22 +42,22 @@ const BATCH_BYTES_MAX: usize = 900_000;
 impl Engine {
     /// Sends the queued operations to the server, up to each queue's limit on concurrent calls. If
     /// nothing can be sent, may send an empty call instead. `out` gets the commands for the calls.
-    pub(super) fn flush(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        if self.is_probe_due(now_us) {
-            self.send_empty_call(now_us, out);
+    pub(super) fn flush(&mut self, now: Instant, out: &mut Vec<Command>) {
+        if self.is_probe_due(now) {
+            self.send_empty_call(now, out);
         }
 
-        let is_clock_known = self.clock.at(now_us).is_some();
+        let is_clock_known = self.clock.at(now).is_some();
         if !is_clock_known || self.lanes.is_empty() {
-            self.send_empty_call_if_due(now_us, out);
+            self.send_empty_call_if_due(now, out);
             return;
         }
 
         for lane in Lane::ALL {
-            let mut free_calls = self.free_calls(lane, now_us);
+            let mut free_calls = self.free_calls(lane, now);
             // Operations that do not fit into one batch go out in the next batch.
             while free_calls > 0 && !self.lanes.of(lane).is_empty() {
-                let (batch, operations) = self.fill_batch(lane, now_us);
+                let (batch, operations) = self.fill_batch(lane, now);
                 if !operations.is_empty() {
                     self.send_batch(batch, operations, out);
                     free_calls = free_calls.saturating_sub(1);
@@ -70,14 +73,14 @@ impl Engine {
         self.config.state.timeout_ms.saturating_mul(factor)
     }
 
-    fn call_timeout_us(&self, lane: Lane) -> u64 {
-        u64::from(self.call_timeout_ms(lane)).saturating_mul(1_000)
+    fn call_timeout(&self, lane: Lane) -> Duration {
+        millis(self.call_timeout_ms(lane))
     }
 
     /// Sends an empty call to the server if one is due. The call announces this gateway and fetches
     /// the store's time.
-    fn send_empty_call_if_due(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        let is_clock_known = self.clock.at(now_us).is_some();
+    fn send_empty_call_if_due(&mut self, now: Instant, out: &mut Vec<Command>) {
+        let is_clock_known = self.clock.at(now).is_some();
         // A draining engine sends no heartbeats. It only fetches the store's time if requests need
         // that for their claims.
         let needs_no_empty_call = self.draining && (is_clock_known || self.executions.is_empty());
@@ -85,32 +88,31 @@ impl Engine {
             return;
         }
 
-        let interval_us = if is_clock_known { HEARTBEAT_US } else { CLOCK_FETCH_INTERVAL_US };
-        let is_due =
-            self.last_call_us.is_none_or(|last_us| now_us.saturating_sub(last_us) >= interval_us);
+        let interval = if is_clock_known { HEARTBEAT } else { CLOCK_FETCH_INTERVAL };
+        let is_due = self.last_call_at.is_none_or(|last| now.since(last) >= interval);
         if is_due {
-            self.send_empty_call(now_us, out);
+            self.send_empty_call(now, out);
         }
     }
 
-    fn send_empty_call(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        self.last_empty_call_us = Some(now_us);
-        self.send_batch(Batch::new(Lane::Usual, now_us), Vec::new(), out);
+    fn send_empty_call(&mut self, now: Instant, out: &mut Vec<Command>) {
+        self.last_empty_call_at = Some(now);
+        self.send_batch(Batch::new(Lane::Usual, now), Vec::new(), out);
     }
 
     /// Takes the operations for one call from the front of the queue `lane`. A failed batch is
     /// split into groups for its retry, and a call takes only operations of one group.
-    fn fill_batch(&mut self, lane: Lane, now_us: u64) -> (Batch, Vec<wire::Operation>) {
-        let operations_max = if self.is_serial(lane, now_us) { 1 } else { OPERATIONS_MAX };
+    fn fill_batch(&mut self, lane: Lane, now: Instant) -> (Batch, Vec<wire::Operation>) {
+        let operations_max = if self.is_serial(lane, now) { 1 } else { OPERATIONS_MAX };
         let group = self.lanes.first_group(lane);
-        let mut batch = Batch { group, ..Batch::new(lane, now_us) };
+        let mut batch = Batch { group, ..Batch::new(lane, now) };
         let mut operations = Vec::with_capacity(self.lanes.of(lane).len().min(operations_max));
 
         let new_claims_before = self.lanes.new_claims();
         let mut bytes = 0_usize;
         while operations.len() < operations_max && bytes <= BATCH_BYTES_MAX {
             let Some(id) = self.lanes.pop_if_in_group(lane, group) else { break };
-            let Some(operation) = self.take_operation(id, lane, now_us) else { continue };
+            let Some(operation) = self.take_operation(id, lane, now) else { continue };
             // Skip computing the size if no other operation could join the batch, which is the
             // usual case.
             if !self.lanes.of(lane).is_empty() {
@@ -126,19 +128,19 @@ impl Engine {
 
     /// Builds the operation of execution `id`, and marks it as sent. `None` if the execution no
     /// longer has anything to send in `lane`.
-    fn take_operation(&mut self, id: u64, lane: Lane, now_us: u64) -> Option<wire::Operation> {
-        let timeout_us = self.call_timeout_us(lane);
-        let first_claim_deadline_us = self.first_claim_deadline_us(now_us);
+    fn take_operation(&mut self, id: u64, lane: Lane, now: Instant) -> Option<wire::Operation> {
+        let timeout = self.call_timeout(lane);
+        let first_claim_deadline = self.first_claim_deadline(now);
         let execution = self.executions.get_mut(&id)?;
         if execution.operation != OperationState::Queued {
             return None;
         }
 
-        let need = execution.needs(now_us);
+        let need = execution.needs(now);
         // The upstream's response has arrived while the execution was queued for a lease renewal.
         // It is large, so move its report to the queue for large responses.
         if lane != Lane::Large && Lane::of(execution, need) == Lane::Large {
-            self.enqueue(id, None, now_us);
+            self.enqueue(id, None, now);
             return None;
         }
 
@@ -150,13 +152,13 @@ impl Engine {
             execution.complete_claim(rule, &self.secrets);
         }
 
-        let Some(event) = execution.event(need, &self.secrets, now_us) else {
+        let Some(event) = execution.event(need, &self.secrets, now) else {
             execution.operation = OperationState::Idle;
             return None;
         };
         // `flush` has checked that the store's time is known.
-        let store_now_us = self.clock.at(now_us).unwrap_or(0);
-        let void_after = StoreTime(store_now_us.saturating_add(timeout_us));
+        let store_now = self.clock.at(now).unwrap_or_default();
+        let void_after = store_now.plus(timeout);
         let event = Event::Filter { void_after, event };
         let mut message = encode_operation(Operation { identity: execution.identity, event })?;
 
@@ -166,14 +168,14 @@ impl Engine {
         message.waits = matches!(execution.stage, Stage::Waiting { .. });
 
         if execution.waits_for_first_call()
-            && let Stage::Claiming { give_up_us, .. } = &mut execution.stage
+            && let Stage::Claiming { give_up_at, .. } = &mut execution.stage
         {
-            *give_up_us = first_claim_deadline_us.max(*give_up_us);
+            *give_up_at = first_claim_deadline.max(*give_up_at);
         }
 
-        execution.operation = OperationState::Sent { need, at_us: now_us };
+        execution.operation = OperationState::Sent { need, at: now };
         // The same deadline on our own clock. An unanswered operation is not resent before it.
-        execution.void_us = now_us.saturating_add(timeout_us);
+        execution.void_at = now.plus(timeout);
         Some(message)
     }
 
@@ -193,8 +195,8 @@ impl Engine {
         self.gateway.state_failures = reported.state_failures;
 
         // Send the list of rules only periodically, so that most calls stay small.
-        if operations.is_empty() || batch.sent_us >= self.next_rule_list_us {
-            self.next_rule_list_us = batch.sent_us.saturating_add(HEARTBEAT_US);
+        if operations.is_empty() || batch.sent_at >= self.next_rule_list_at {
+            self.next_rule_list_at = batch.sent_at.plus(HEARTBEAT);
             self.gateway.enforcing_rules = self.rule_names_in(RuleMode::Enforce);
             self.gateway.observing_rules = self.rule_names_in(RuleMode::Observe);
             self.gateway.paused_paths.clone_from(&self.config.paused.paths);
@@ -212,8 +214,8 @@ impl Engine {
             body,
             timeout_ms: self.call_timeout_ms(batch.lane),
         });
-        self.last_call_us = Some(batch.sent_us);
-        self.batches.insert(id, Batch { reported, lost_before_us: self.delay.lost_us(), ..batch });
+        self.last_call_at = Some(batch.sent_at);
+        self.batches.insert(id, Batch { reported, lost_before: self.delay.lost(), ..batch });
     }
 
     /// Sets what each call says about the worker's file of rules. The server hears of a change at
@@ -230,7 +232,7 @@ impl Engine {
             gateway.generation = generation;
             gateway.has_rejected_rules = is_rejected;
             gateway.finishes_observing = is_finishing;
-            self.last_call_us = None;
+            self.last_call_at = None;
         }
     }
 
@@ -254,12 +256,12 @@ impl Engine {
         &mut self,
         batch_id: u64,
         result: CallResult,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         let Some(batch) = self.batches.remove(&batch_id) else { return };
         // After a large batch, the next one waits a moment to fill up.
-        self.gathering = Gathering::after(batch.executions.len(), self.lanes.usual.len(), now_us);
+        self.gathering = Gathering::after(batch.executions.len(), self.lanes.usual.len(), now);
 
         let reply = read_call_result(result);
         // Any service's empty body decodes as a reply, so check for the store's time, which only
@@ -267,8 +269,8 @@ impl Engine {
         self.server_reached = Some(reply.as_ref().is_ok_and(|reply| reply.now_us > 0));
 
         match reply {
-            Ok(reply) => self.on_batch_reply(batch, reply, now_us, out),
-            Err(error) => self.on_batch_failure(batch, &error, now_us, out),
+            Ok(reply) => self.on_batch_reply(batch, reply, now, out),
+            Err(error) => self.on_batch_failure(batch, &error, now, out),
         }
     }
 
@@ -277,18 +279,18 @@ impl Engine {
         &mut self,
         batch: Batch,
         reply: RawReply,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
-        self.health.note_reply(!batch.executions.is_empty(), self.delay.working_us(now_us));
+        self.health.note_reply(!batch.executions.is_empty(), self.delay.working(now));
 
         // Update the estimate of the store's clock, on which the deadlines are based. A busy worker
         // can read a reply after the call's timeout. That reply's time is old, but not wrong.
-        let took_us = now_us.saturating_sub(batch.sent_us);
-        let age_max_us = self.call_timeout_us(batch.lane).max(took_us);
-        self.clock.observe(reply.now_us, now_us, age_max_us);
+        let took = now.since(batch.sent_at);
+        let age_max = self.call_timeout(batch.lane).max(took);
+        self.clock.observe(StoreTime(reply.now_us), now, age_max);
         if batch.lane == Lane::Usual {
-            self.round_trip.observe(took_us);
+            self.round_trip.observe(took);
         }
 
         if batch.group.is_some() {
@@ -309,14 +311,14 @@ impl Engine {
                 } else {
                     "invalid"
                 };
-                self.log_operation(id, reply, now_us, out);
+                self.log_operation(id, reply, now, out);
             }
 
             match result {
                 Some(Ok((result, key_standing))) => {
-                    self.on_operation_result(id, result, key_standing, now_us, out);
+                    self.on_operation_result(id, result, key_standing, now, out);
                 }
-                Some(Err(_)) | None => self.retry_unanswered(id, now_us),
+                Some(Err(_)) | None => self.retry_unanswered(id, now),
             }
             self.remove_if_finished(id);
         }

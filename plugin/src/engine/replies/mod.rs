@@ -14,6 +14,8 @@
 
 mod claim;
 
+use std::time::Duration;
+
 use latchkey_core::config::Rule;
 use latchkey_core::operation::{Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
@@ -26,6 +28,7 @@ use super::waiting::Awaited;
 use super::{Command, Engine};
 use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
+use crate::time::Instant;
 
 /// One event begins to hash no further request once it has hashed this many bytes again.
 const REHASHED_BYTES_MAX: u64 = 1 << 20;
@@ -39,53 +42,53 @@ impl Engine {
         id: u64,
         result: OperationResult,
         key_standing: Option<KeyStanding>,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
-        let OperationState::Sent { need, at_us: sent_us } = execution.operation else { return };
+        let OperationState::Sent { need, at: sent_at } = execution.operation else { return };
 
         let reply = match result {
-            OperationResult::Reply(Reply::Void) => return self.retry_void(id, now_us),
+            OperationResult::Reply(Reply::Void) => return self.retry_void(id, now),
             OperationResult::Reply(reply) => reply,
             OperationResult::Alone => {
                 // The server wants this operation in a call of its own.
                 let group = self.allocate_id();
-                return self.enqueue(id, Some(group), now_us);
+                return self.enqueue(id, Some(group), now);
             }
             OperationResult::Failed(why) => {
-                self.warn(now_us, &format!("the state could not apply an operation: {why}"), out);
-                return self.retry_unanswered(id, now_us);
+                self.warn(now, &format!("the state could not apply an operation: {why}"), out);
+                return self.retry_unanswered(id, now);
             }
             OperationResult::Unreadable(why) => {
-                return self.on_unreadable_record(id, &why, now_us, out);
+                return self.on_unreadable_record(id, &why, now, out);
             }
         };
 
         execution.note_reply(need, &reply, key_standing, &self.config.rules);
 
         match need {
-            Need::Claim => self.on_claim_reply(id, reply, sent_us, now_us, out),
+            Need::Claim => self.on_claim_reply(id, reply, sent_at, now, out),
             Need::Renew => {
-                self.on_renewal_reply(id, &reply, sent_us, now_us);
+                self.on_renewal_reply(id, &reply, sent_at, now);
                 self.drop_body_if_too_many_failures(id, out);
             }
-            Need::Report => self.on_report_reply(id, reply, now_us, out),
+            Need::Report => self.on_report_reply(id, reply, now, out),
             Need::Abandon => execution.stage = Stage::Gone,
             Need::Nothing => {}
         }
 
-        self.enqueue_next_operation(id, now_us);
+        self.enqueue_next_operation(id, now);
     }
 
-    /// Sends the request upstream if its claim, which went out at `sent_us`, is granted. Otherwise
+    /// Sends the request upstream if its claim, which went out at `sent_at`, is granted. Otherwise
     /// lets it wait, answers its client, or claims again.
     fn on_claim_reply(
         &mut self,
         id: u64,
         reply: Reply,
-        sent_us: u64,
-        now_us: u64,
+        sent_at: Instant,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
@@ -101,19 +104,19 @@ impl Engine {
             execution.answer_client(HttpResponse::problem(refusal, &rule.responses), out);
             execution.claim_may_have_landed |= matches!(reply, Reply::Claimed(_));
             execution.abandon();
-            return self.remove_waiter(id, now_us);
+            return self.remove_waiter(id, now);
         }
 
         match reply {
             Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
-                self.on_claim_granted(id, claimed, sent_us, now_us, out);
+                self.on_claim_granted(id, claimed, sent_at, now, out);
             }
             // The last release's server does not ask for the fingerprints that a brief claim lacks.
             Reply::NotClaimed(
                 Verdict::Mismatch(_) | Verdict::RuleChanged | Verdict::OrderCompleted { .. },
             ) if execution.lacks_fingerprints() => self.complete_claim(id),
-            Reply::NotClaimed(verdict) => self.on_claim_refused(id, verdict, now_us, out),
-            Reply::Fenced(verdict) => self.end_claim_with_verdict(id, verdict, now_us, out),
+            Reply::NotClaimed(verdict) => self.on_claim_refused(id, verdict, now, out),
+            Reply::Fenced(verdict) => self.end_claim_with_verdict(id, verdict, now, out),
             // A retry budget must be charged first. With this flag, the same claim is sent again
             // through the queue for retries.
             Reply::NeedsRetryToken(_) if !execution.needs_retry_token => {
@@ -121,18 +124,18 @@ impl Engine {
             }
             // The record has another fingerprint or a redirect, so a brief claim is not enough.
             Reply::ClaimAgain(Detour::InFull) => self.complete_claim(id),
-            Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
+            Reply::ClaimAgain(detour) => self.claim_again(id, detour, now, out),
             // Too many of the rule's webhook events wait for an operator's decision. This request
             // ends like a waiter, whether or not it has waited.
             Reply::Full => {
                 let problem = responses::too_many_held(rule.retry.backoff);
                 execution.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
-                self.end_waiter(id, now_us);
+                self.end_waiter(id, now);
             }
-            Reply::Suspended => self.end_without_retry(id, STOPPED_BY_LOSS, now_us, out),
+            Reply::Suspended => self.end_without_retry(id, STOPPED_BY_LOSS, now, out),
             // This claim did nothing: it came too late, or got no retry token although it went
             // through the queue for retries.
-            Reply::Void | Reply::NeedsRetryToken(_) => self.retry_void(id, now_us),
+            Reply::Void | Reply::NeedsRetryToken(_) => self.retry_void(id, now),
             // Retry the claim: this reply does not match it, so the claim may or may not have taken
             // effect.
             Reply::Claimed(_)
@@ -141,7 +144,7 @@ impl Engine {
             | Reply::Gone
             | Reply::Operator(_) => {
                 execution.claim_may_have_landed = true;
-                self.retry_unanswered(id, now_us);
+                self.retry_unanswered(id, now);
             }
         }
     }
@@ -159,7 +162,13 @@ impl Engine {
 
     /// Lets the request wait if its key has no result yet and its rule allows that. Otherwise
     /// answers its client.
-    fn on_claim_refused(&mut self, id: u64, verdict: Verdict, now_us: u64, out: &mut Vec<Command>) {
+    fn on_claim_refused(
+        &mut self,
+        id: u64,
+        verdict: Verdict,
+        now: Instant,
+        out: &mut Vec<Command>,
+    ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
@@ -172,16 +181,16 @@ impl Engine {
             // An earlier copy of this claim was granted, its reply was lost, and the grant has
             // ended.
             execution.answer_spent(rule, out);
-            self.remove_waiter(id, now_us);
-        } else if may_wait && let Verdict::InProgress { age_us, lease_left_us } = verdict {
-            self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
-            self.note_still_undecided(id, Awaited::Execution, now_us);
+            self.remove_waiter(id, now);
+        } else if may_wait && let Verdict::InProgress { age, lease_left } = verdict {
+            self.wait(id, Verdict::InProgress { age, lease_left }, now, out);
+            self.note_still_undecided(id, Awaited::Execution, now);
         } else if may_wait && let Verdict::Asking { last_status, has_open_call } = verdict {
             // The server is asking the service whether an earlier attempt took effect.
-            self.wait(id, Verdict::Asking { last_status, has_open_call }, now_us, out);
-            self.note_still_undecided(id, Awaited::Answer { has_open_call }, now_us);
+            self.wait(id, Verdict::Asking { last_status, has_open_call }, now, out);
+            self.note_still_undecided(id, Awaited::Answer { has_open_call }, now);
         } else {
-            self.end_claim_with_verdict(id, verdict, now_us, out);
+            self.end_claim_with_verdict(id, verdict, now, out);
         }
     }
 
@@ -190,7 +199,7 @@ impl Engine {
         &mut self,
         id: u64,
         verdict: Verdict,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
@@ -204,10 +213,10 @@ impl Engine {
         }
 
         let Some(verdict) = execution.decrypt_verdict(verdict, &self.secrets) else {
-            return self.on_forged_outcome(id, now_us, out);
+            return self.on_forged_outcome(id, now, out);
         };
         if let Stage::Waiting { .. } = execution.stage {
-            self.answer_waiters_with_verdict(id, verdict, now_us, out);
+            self.answer_waiters_with_verdict(id, verdict, now, out);
         } else {
             execution.answer_with_verdict(verdict, rule, out);
         }
@@ -217,8 +226,8 @@ impl Engine {
         &mut self,
         id: u64,
         claimed: Claimed,
-        sent_us: u64,
-        now_us: u64,
+        sent_at: Instant,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         // Two attempts of a key must not run at once. `sent` counts the attempts that have reached
@@ -230,7 +239,7 @@ impl Engine {
 
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.accept_grant(claimed, sent_us);
+        execution.accept_grant(claimed, sent_at);
         execution.tries = 0;
 
         match execution.stage {
@@ -242,16 +251,16 @@ impl Engine {
                     Some(KeyStanding { standing: Standing::Running, status: None });
                 execution.answer_with_verdict(IN_PROGRESS, rule, out);
                 execution.abandon();
-                self.remove_waiter(id, now_us);
+                self.remove_waiter(id, now);
             }
-            Stage::Claiming { .. } => self.send(id, now_us, out),
+            Stage::Claiming { .. } => self.send(id, now, out),
             Stage::Waiting { .. } => {
                 // If the granted lease has already expired, this duplicate stays first in its
                 // queue, and claims again.
-                if execution.lease.is_valid(now_us) {
-                    self.remove_waiter(id, now_us);
+                if execution.lease.is_valid(now) {
+                    self.remove_waiter(id, now);
                 }
-                self.send(id, now_us, out);
+                self.send(id, now, out);
             }
             // The client has given up meanwhile, and the next operation takes the claim back.
             Stage::Abandoning => {}
@@ -271,7 +280,7 @@ impl Engine {
     /// Changes the claim as the server has asked, for example to find a record stored under a
     /// previous rule. The next call resends the claim. The claim's deadline limits how often this
     /// repeats.
-    fn claim_again(&mut self, id: u64, detour: Detour, now_us: u64, out: &mut Vec<Command>) {
+    fn claim_again(&mut self, id: u64, detour: Detour, now: Instant, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
@@ -282,13 +291,13 @@ impl Engine {
             // Anyone can forge an unauthenticated webhook. So the request that this one has waited
             // for may be a forgery, whose record says nothing about it. It claims as a new request.
             Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
-                self.restart_claim(id, now_us);
+                self.restart_claim(id, now);
             }
             // Tell the waiting duplicates to retry, because the record that they wait for no longer
             // exists.
             Stage::Waiting { .. } => {
-                let verdict = Verdict::RetryLater { after_us: 0 };
-                self.answer_waiters_with_verdict(id, verdict, now_us, out);
+                let verdict = Verdict::RetryLater { after: Duration::ZERO };
+                self.answer_waiters_with_verdict(id, verdict, now, out);
             }
             Stage::Executing
             | Stage::Reporting { .. }
@@ -300,11 +309,11 @@ impl Engine {
 
     /// Extends the lease. If the execution has lost its key, it stops renewing, but its upstream
     /// call goes on.
-    fn on_renewal_reply(&mut self, id: u64, reply: &Reply, sent_us: u64, now_us: u64) {
+    fn on_renewal_reply(&mut self, id: u64, reply: &Reply, sent_at: Instant, now: Instant) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         match reply {
-            Reply::Renewed { lease_left_us } => {
-                execution.lease = Lease::new(*lease_left_us, *lease_left_us, sent_us);
+            Reply::Renewed { lease_left } => {
+                execution.lease = Lease::new(*lease_left, *lease_left, sent_at);
                 // Reset the backoff after a lease renewal, unless the outcome still has to be
                 // stored.
                 if !matches!(execution.stage, Stage::Reporting { .. }) {
@@ -312,7 +321,7 @@ impl Engine {
                 }
             }
             Reply::Fenced(_) | Reply::NotClaimed(_) => execution.lease = Lease::NONE,
-            Reply::Void => self.retry_void(id, now_us),
+            Reply::Void => self.retry_void(id, now),
             Reply::Claimed(_)
             | Reply::Reported
             | Reply::Gone
@@ -321,14 +330,14 @@ impl Engine {
             | Reply::Full
             | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
-                self.retry_unanswered(id, now_us);
+                self.retry_unanswered(id, now);
             }
         }
     }
 
     /// Ends the execution once the server has its outcome, and answers its client and its waiters.
     /// If another execution has taken the key over, the client gets the server's verdict instead.
-    fn on_report_reply(&mut self, id: u64, reply: Reply, now_us: u64, out: &mut Vec<Command>) {
+    fn on_report_reply(&mut self, id: u64, reply: Reply, now: Instant, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
@@ -336,7 +345,7 @@ impl Engine {
             // `Gone` means that the key has no record, so the failure that was reported changes
             // nothing.
             Reply::Reported | Reply::Gone => {
-                self.wake_waiters(id, now_us, out);
+                self.wake_waiters(id, now, out);
                 if let Some(execution) = self.executions.get_mut(&id) {
                     execution.answer_with_fresh_response(Stored::Yes, out);
                     execution.stage = Stage::Gone;
@@ -344,7 +353,7 @@ impl Engine {
             }
             Reply::Fenced(verdict) | Reply::NotClaimed(verdict) => {
                 let Some(verdict) = execution.decrypt_verdict(verdict, &self.secrets) else {
-                    return self.on_forged_outcome(id, now_us, out);
+                    return self.on_forged_outcome(id, now, out);
                 };
 
                 // Count the lost claim in the metrics, unless the response came after the timeout,
@@ -353,7 +362,7 @@ impl Engine {
                     out.push(Command::Count(Metric::Fenced));
                 }
                 execution.answer_with_verdict(verdict, rule, out);
-                self.wake_waiters(id, now_us, out);
+                self.wake_waiters(id, now, out);
             }
             Reply::Void
             | Reply::Claimed(_)
@@ -363,26 +372,26 @@ impl Engine {
             | Reply::Full
             | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
-                self.retry_void(id, now_us);
+                self.retry_void(id, now);
             }
         }
     }
 
     /// The stored outcome cannot be decrypted: it was changed, or belongs to another key.
-    fn on_forged_outcome(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+    fn on_forged_outcome(&mut self, id: u64, now: Instant, out: &mut Vec<Command>) {
         out.push(Command::Count(Metric::Forged));
-        self.on_unreadable_record(id, "its response was changed in the store", now_us, out);
+        self.on_unreadable_record(id, "its response was changed in the store", now, out);
     }
 
     /// The key's record is unusable. The request does not run, because it may have run before.
-    fn on_unreadable_record(&mut self, id: u64, why: &str, now_us: u64, out: &mut Vec<Command>) {
-        self.end_without_retry(id, &format!("unreadable record: {why}"), now_us, out);
+    fn on_unreadable_record(&mut self, id: u64, why: &str, now: Instant, out: &mut Vec<Command>) {
+        self.end_without_retry(id, &format!("unreadable record: {why}"), now, out);
     }
 
     /// Ends an operation that fails until an operator acts, so that no client waits in vain. The
     /// request is not sent. If it has already run, its client gets the response marked `unstored`.
-    fn end_without_retry(&mut self, id: u64, warning: &str, now_us: u64, out: &mut Vec<Command>) {
-        self.warn(now_us, warning, out);
+    fn end_without_retry(&mut self, id: u64, warning: &str, now: Instant, out: &mut Vec<Command>) {
+        self.warn(now, warning, out);
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
@@ -390,7 +399,7 @@ impl Engine {
             Stage::Waiting { .. } => {
                 execution.operation = OperationState::Idle;
                 let response = state_unavailable(rule);
-                return self.answer_waiters(id, response, Metric::StateFailures, now_us, out);
+                return self.answer_waiters(id, response, Metric::StateFailures, now, out);
             }
             Stage::Claiming { .. } => execution.give_up(rule, Some(state_unavailable(rule)), out),
             Stage::Reporting { .. } => execution.answer_with_fresh_response(Stored::NotInTime, out),
@@ -407,11 +416,11 @@ impl Engine {
     }
 
     /// Queues the execution's next operation, if one is due and no other is pending.
-    fn enqueue_next_operation(&mut self, id: u64, now_us: u64) {
+    fn enqueue_next_operation(&mut self, id: u64, now: Instant) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         execution.recount(&mut self.memory);
-        if execution.operation == OperationState::Idle && execution.needs(now_us) != Need::Nothing {
-            self.enqueue(id, None, now_us);
+        if execution.operation == OperationState::Idle && execution.needs(now) != Need::Nothing {
+            self.enqueue(id, None, now);
         }
     }
 }

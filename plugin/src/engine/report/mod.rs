@@ -35,6 +35,7 @@ use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
 use super::memory::Usage;
 use super::{CallResult, Command, Engine};
 use crate::metric::Metric;
+use crate::time::Instant;
 
 /// The circumstances in which an upstream's response has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,13 +83,13 @@ impl Engine {
         id: u64,
         result: CallResult,
         is_whole: bool,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         self.kept_calls.remove(id);
 
-        let answer_by_us = now_us.saturating_add(self.client_wait_max_us());
-        let Some(arrival) = self.arrival(id, &result, is_whole, now_us) else { return };
+        let answer_by = now.plus(self.client_wait_max());
+        let Some(arrival) = self.arrival(id, &result, is_whole, now) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         // Only a request that was sent can have an outcome.
         if !matches!(execution.stage, Stage::Executing) {
@@ -100,18 +101,18 @@ impl Engine {
         let endpoint = Endpoint::of(execution.rule, &execution.claim);
         self.response_sizes.note(endpoint, result.bytes(), is_success);
 
-        execution.lost_before_us = self.delay.lost_us();
+        execution.lost_before = self.delay.lost();
         if execution.policy().tracks_cookies {
-            execution.response.answered_by = self.clock.at(answer_by_us).map(StoreTime);
+            execution.response.answered_by = self.clock.at(answer_by);
         }
         execution.note_digests(&result, arrival, &self.secrets);
-        execution.begin_reporting(rule, result, arrival, answer_by_us, out);
+        execution.begin_reporting(rule, result, arrival, answer_by, out);
         execution.recount(&mut self.memory);
 
         // Queue the outcome's report. If a lease renewal is in flight, the report goes out after
         // its reply.
         if let OperationState::Idle = execution.operation {
-            self.enqueue(id, None, now_us);
+            self.enqueue(id, None, now);
         }
     }
 
@@ -122,7 +123,7 @@ impl Engine {
         id: u64,
         result: &CallResult,
         is_whole: bool,
-        now_us: u64,
+        now: Instant,
     ) -> Option<Arrival> {
         let execution = self.executions.get(&id)?;
         let rule = self.config.rules.get(execution.rule)?;
@@ -133,9 +134,9 @@ impl Engine {
         // Answer before storing only with a valid lease. Otherwise another execution may own the
         // key, and the client must wait for the server's reply.
         let may_answer_early =
-            rule.store.answer == AnswerWhen::AtOnce && execution.lease.is_valid(now_us);
+            rule.store.answer == AnswerWhen::AtOnce && execution.lease.is_valid(now);
 
-        let at = self.clock.at(now_us).map(StoreTime);
+        let at = self.clock.at(now);
         let is_attached = *execution.execute(rule) == Execute::Attached;
         let has_route_headers = execution.request.has_shared_routes;
         Some(Arrival { is_whole, has_room, may_answer_early, is_attached, has_route_headers, at })
@@ -172,13 +173,13 @@ impl Execution {
     }
 
     /// Moves on to [`Stage::Reporting`]. The client usually gets its response when the server has
-    /// stored the outcome, or at `answer_by_us`. In two cases it gets it now.
+    /// stored the outcome, or at `answer_by`. In two cases it gets it now.
     fn begin_reporting(
         &mut self,
         rule: &Rule,
         result: CallResult,
         arrival: Arrival,
-        answer_by_us: u64,
+        answer_by: Instant,
         out: &mut Vec<Command>,
     ) {
         let Interpretation { report, response, key_standing } =
@@ -193,7 +194,7 @@ impl Execution {
         }
 
         self.key_standing = key_standing;
-        self.stage = Stage::Reporting { report, response: Some(response), answer_by_us };
+        self.stage = Stage::Reporting { report, response: Some(response), answer_by };
         self.tries = 0;
 
         if !arrival.has_room {

@@ -5,6 +5,8 @@
 //! paused in Envoy. A *tombstone* is an outcome of which only the status and `Location` are stored.
 //! A *hint* is the headers that tell a client whether to retry.
 
+use std::time::Duration;
+
 use latchkey_core::config::Rule;
 use latchkey_core::http::hint::Hint;
 use latchkey_core::http::retry_after::RetryAfter;
@@ -91,21 +93,21 @@ impl ExecutionResult {
             from_filter(arrival.response(status, headers, body, rule))
         };
 
-        let (status, retry_after_us) = match kind {
+        let (status, retry_after) = match kind {
             // Envoy's own route may have redirected the request. Report that status, so that
             // following the redirect is not charged to the retry budget.
-            FailKind::NeverSent => (matches!(status, 307 | 308).then_some(status), 0),
+            FailKind::NeverSent => (matches!(status, 307 | 308).then_some(status), Duration::ZERO),
             FailKind::NotDone
             | FailKind::NeedsHeader
             | FailKind::SendAgain
             | FailKind::Unavailable
             | FailKind::Ambiguous => {
                 let max_s = rule.retry.retry_after_max_s;
-                (Some(status), responses::retry_after_us(status, headers, max_s, arrival.at))
+                (Some(status), responses::retry_after(status, headers, max_s, arrival.at))
             }
         };
 
-        let report = Report::Fail { kind, status, retry_after_us, has_timed_out: false };
+        let report = Report::Fail { kind, status, retry_after, has_timed_out: false };
         Self { report, response }
     }
 
@@ -113,7 +115,12 @@ impl ExecutionResult {
     pub(super) fn unreachable(kind: FailKind, retry_after: RetryAfter, rule: &Rule) -> Self {
         let problem = responses::unreachable(retry_after);
         Self {
-            report: Report::Fail { kind, status: None, retry_after_us: 0, has_timed_out: false },
+            report: Report::Fail {
+                kind,
+                status: None,
+                retry_after: Duration::ZERO,
+                has_timed_out: false,
+            },
             response: from_filter(HttpResponse::problem(&problem, &rule.responses)),
         }
     }
@@ -143,7 +150,7 @@ impl ExecutionResult {
         let has_timed_out = matches!(envoy_status, Some(408 | 504));
         let kind = FailKind::Ambiguous;
         Self {
-            report: Report::Fail { kind, status: None, retry_after_us: 0, has_timed_out },
+            report: Report::Fail { kind, status: None, retry_after: Duration::ZERO, has_timed_out },
             response: from_filter(HttpResponse::problem(&problem, &rule.responses)),
         }
     }

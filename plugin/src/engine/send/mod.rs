@@ -25,14 +25,15 @@ use super::execution::{Execution, Listening, Request, Stage};
 use super::{Call, Command, Engine, Forward};
 use crate::metric::Metric;
 use crate::request::{Send, context_headers, derives_key, value};
+use crate::time::Instant;
 
 impl Engine {
     /// Sends the request of execution `id`, by a command in `out`. If its lease has already ended,
     /// sends nothing, and the execution claims again.
-    pub(super) fn send(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn send(&mut self, id: u64, now: Instant, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        if !execution.check_lease_or_drop_ticket(now_us) {
+        if !execution.check_lease_or_drop_ticket(now) {
             return;
         }
 
@@ -43,11 +44,11 @@ impl Engine {
             return;
         };
 
-        execution.called_us = now_us;
+        execution.called_at = now;
         // Decide whether the call may stay open after the rule's timeout, to get a late response.
         let execute = execution.execute(rule);
         execution.listening =
-            self.allowance.admit(id, execute, self.config.limits.listening_max, now_us);
+            self.allowance.admit(id, execute, self.config.limits.listening_max, now);
         execution.key_echo = execution.key_echo_for(&request, rule).map(Box::new);
 
         match execution.command_to_send(request, rule, id) {
@@ -59,7 +60,7 @@ impl Engine {
                 if let Command::CallUpstream { call, .. } = &command
                     && let Execute::Detached { timeout_ms, .. } = *execute
                 {
-                    self.kept_calls.keep(id, call, timeout_ms, now_us);
+                    self.kept_calls.keep(id, call, timeout_ms, now);
                 }
                 out.push(command);
             }

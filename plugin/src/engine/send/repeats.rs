@@ -8,17 +8,21 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use latchkey_core::http::classify::is_refused_by_host;
+use latchkey_core::time::micros;
 
 use crate::engine::report::route;
 use crate::engine::{Call, CallResult, Command, Engine};
 use crate::request::header_bytes;
+use crate::time::{Instant, millis};
 
-/// The pause before each repeat, in µs. A repeat that follows at once gets the next host of a round
+/// The pause before each repeat. A repeat that follows at once gets the next host of a round
 /// robin, before other requests take that turn. The pauses give a restarting service time to
 /// listen again, and together outlast a restart of one second.
-const PAUSES_US: [u64; 4] = [0, 0, 100_000, 1_100_000];
+const PAUSES: [Duration; 4] =
+    [Duration::ZERO, Duration::ZERO, Duration::from_millis(100), Duration::from_millis(1_100)];
 
 /// The requests that the engine can still repeat, by execution. No limit on other requests counts
 /// their memory.
@@ -35,24 +39,24 @@ struct KeptCall {
     repeats: usize,
     /// No repeat starts after half of the rule's timeout. A later one could time out while it still
     /// connects, and so turn "not sent" into an unknown outcome.
-    last_start_us: u64,
+    last_start_at: Instant,
     /// When the first call would have timed out. A repeat gets only the rest of that time.
-    deadline_us: u64,
+    deadline: Instant,
     /// Set while no call is open, because the next repeat has to wait.
-    paused_until_us: Option<u64>,
+    paused_until: Option<Instant>,
 }
 
 impl KeptCalls {
-    /// Keeps the first `call` of execution `id`, which goes out at `now_us`.
-    pub(super) fn keep(&mut self, id: u64, call: &Rc<Call>, rule_timeout_ms: u32, now_us: u64) {
-        let after = |ms: u32| now_us.saturating_add(u64::from(ms).saturating_mul(1_000));
+    /// Keeps the first `call` of execution `id`, which goes out at `now`.
+    pub(super) fn keep(&mut self, id: u64, call: &Rc<Call>, rule_timeout_ms: u32, now: Instant) {
+        let after = |ms: u32| now.plus(millis(ms));
         let kept = KeptCall {
             call: Rc::clone(call),
             bytes: header_bytes(&call.headers).saturating_add(call.body.len()) as u64,
             repeats: 0,
-            last_start_us: after(rule_timeout_ms / 2),
-            deadline_us: after(call.timeout_ms),
-            paused_until_us: None,
+            last_start_at: after(rule_timeout_ms / 2),
+            deadline: after(call.timeout_ms),
+            paused_until: None,
         };
         self.bytes = self.bytes.saturating_add(kept.bytes);
         self.by_execution.insert(id, kept);
@@ -72,7 +76,7 @@ impl Engine {
         &mut self,
         id: u64,
         result: CallResult,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         // Check the status first, so that the headers of a success need not be read. The last two
@@ -82,43 +86,43 @@ impl Engine {
             && let Some(rule) = self.config.rules.get(execution.rule)
             && is_refused_by_host(route(execution.execute(rule)), &result.facts())
             && let Some(kept) = self.kept_calls.by_execution.get_mut(&id)
-            && let Some(pause_us) = PAUSES_US.get(kept.repeats)
+            && let Some(pause) = PAUSES.get(kept.repeats)
         {
-            kept.paused_until_us = Some(now_us.saturating_add(*pause_us));
-            self.repeat_if_due(id, now_us, out);
+            kept.paused_until = Some(now.plus(*pause));
+            self.repeat_if_due(id, now, out);
         } else {
-            self.on_upstream_call_ended(id, result, now_us, out);
+            self.on_upstream_call_ended(id, result, now, out);
         }
     }
 
     /// Repeats the calls whose pause has ended.
-    pub(in crate::engine) fn repeat_paused_calls(&mut self, now_us: u64, out: &mut Vec<Command>) {
+    pub(in crate::engine) fn repeat_paused_calls(&mut self, now: Instant, out: &mut Vec<Command>) {
         let all = self.kept_calls.by_execution.iter();
         let paused: Vec<u64> =
-            all.filter(|(_, kept)| kept.paused_until_us.is_some()).map(|(id, _)| *id).collect();
+            all.filter(|(_, kept)| kept.paused_until.is_some()).map(|(id, _)| *id).collect();
         for id in paused {
-            self.repeat_if_due(id, now_us, out);
+            self.repeat_if_due(id, now, out);
         }
     }
 
     /// Sends the kept call of execution `id` again if its pause is over. Gives up if the claim has
     /// expired, or it is too late for a repeat.
-    fn repeat_if_due(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
-        let has_claim = self.has_claim(id, now_us);
+    fn repeat_if_due(&mut self, id: u64, now: Instant, out: &mut Vec<Command>) {
+        let has_claim = self.has_claim(id, now);
         let Some(kept) = self.kept_calls.by_execution.get_mut(&id) else { return };
-        let Some(paused_until_us) = kept.paused_until_us else { return };
-        if !has_claim || now_us >= kept.last_start_us {
+        let Some(paused_until) = kept.paused_until else { return };
+        if !has_claim || now >= kept.last_start_at {
             // Give up. No call has reached the upstream, so report that nothing was sent.
-            self.on_upstream_call_ended(id, CallResult::NotDispatched, now_us, out);
-        } else if now_us >= paused_until_us {
-            kept.paused_until_us = None;
+            self.on_upstream_call_ended(id, CallResult::NotDispatched, now, out);
+        } else if now >= paused_until {
+            kept.paused_until = None;
             kept.repeats = kept.repeats.saturating_add(1);
-            let left_ms = kept.deadline_us.saturating_sub(now_us).div_ceil(1_000);
+            let left_ms = micros(kept.deadline.since(now)).div_ceil(1_000);
             Rc::make_mut(&mut kept.call).timeout_ms = u32::try_from(left_ms).unwrap_or(u32::MAX);
             out.push(Command::CallUpstream { execution: id, call: Rc::clone(&kept.call) });
 
             if let Some(execution) = self.executions.get_mut(&id) {
-                execution.called_us = now_us;
+                execution.called_at = now;
             }
         }
     }
@@ -126,16 +130,16 @@ impl Engine {
     /// Drops kept requests until they fit into half of the free memory. The other half is for
     /// bodies that streams copy before the engine runs again. The oldest request goes first, since
     /// it has most likely reached its host.
-    pub(in crate::engine) fn trim_kept_calls(&mut self, now_us: u64, out: &mut Vec<Command>) {
+    pub(in crate::engine) fn trim_kept_calls(&mut self, now: Instant, out: &mut Vec<Command>) {
         let free_bytes = self.config.limits.bytes_max.saturating_sub(self.usage().bytes);
         while self.kept_calls.bytes > free_bytes / 2
             && let Some((&id, oldest)) = self.kept_calls.by_execution.first_key_value()
         {
-            let is_paused = oldest.paused_until_us.is_some();
+            let is_paused = oldest.paused_until.is_some();
             self.kept_calls.remove(id);
             // This request was waiting for a repeat, so no open call will end its execution.
             if is_paused {
-                self.on_upstream_call_ended(id, CallResult::NotDispatched, now_us, out);
+                self.on_upstream_call_ended(id, CallResult::NotDispatched, now, out);
             }
         }
     }

@@ -1,5 +1,7 @@
 //! What a later attempt takes over from its key's record, and what its client learns about earlier attempts.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{Claimed, Reply, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::wire::{encode_reply, with_key_standing};
@@ -79,7 +81,8 @@ fn a_refused_request_gets_the_standing_that_the_server_has_sent() {
     let stream = fixture.submit("k1");
     let claim = fixture.call();
     let key = KeyStanding { standing: Standing::Unknown, status: None };
-    let in_progress = refused(Verdict::InProgress { age_us: 0, lease_left_us: 1 });
+    let in_progress =
+        refused(Verdict::InProgress { age: Duration::ZERO, lease_left: Duration::from_micros(1) });
     fixture.reply(&claim, vec![with_key_standing(in_progress, Some(key))]);
     assert_eq!(standing(&fixture, stream), Some("unknown"));
 }
@@ -90,6 +93,12 @@ fn a_duplicate_whose_client_has_left_does_not_wait_to_take_over() {
     let stream = fixture.submit("k1");
     let claim = fixture.call();
     fixture.feed(Input::StreamGone { stream });
-    fixture.reply(&claim, vec![refused(Verdict::InProgress { age_us: 0, lease_left_us: 1 })]);
+    fixture.reply(
+        &claim,
+        vec![refused(Verdict::InProgress {
+            age: Duration::ZERO,
+            lease_left: Duration::from_micros(1),
+        })],
+    );
     fixture.assert_idle();
 }

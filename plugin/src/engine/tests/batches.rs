@@ -117,10 +117,10 @@ fn under_load_the_next_batch_waits_until_most_clients_have_sent_another_request(
 #[test]
 fn under_load_the_next_batch_is_delayed_by_at_most_a_millisecond() {
     let mut it = after_a_busy_call();
-    assert!(it.engine.is_gathering(it.now), "it needs a tick in a moment");
+    assert!(it.engine.is_gathering(it.instant()), "it needs a tick in a moment");
     it.pass(MS);
     assert_eq!(it.call().operations.len(), 4);
-    assert!(!it.engine.is_gathering(it.now));
+    assert!(!it.engine.is_gathering(it.instant()));
 }
 
 #[test]

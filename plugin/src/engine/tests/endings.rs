@@ -1,5 +1,7 @@
 //! What each answer of the upstream means for the record and for the client.
 
+use std::time::Duration;
+
 use latchkey_core::http::hint::Hint;
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::label::Standing;
@@ -160,7 +162,7 @@ fn the_records_policy_for_unknown_outcomes_applies_if_it_is_stricter_than_the_ru
         may_meet_open_call: false,
         earlier_may_have_acted: false,
         repeated: false,
-        lease_left_us: LEASE,
+        lease_left: Duration::from_micros(LEASE),
         candidate,
         terms,
     };

@@ -2,6 +2,7 @@
 //! asked for, in order.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use latchkey_core::config::Config;
 use latchkey_core::fingerprint::Secret;
@@ -14,6 +15,7 @@ use crate::engine::{Call, CallResult, Command, Engine, Forward, Input};
 use crate::metric::Metric;
 use crate::request::{Decision, Guarded, Headers, admit};
 use crate::responses::HttpResponse;
+use crate::time::Instant;
 
 pub(super) const MS: u64 = 1_000;
 pub(super) const TIMEOUT: u64 = 500 * MS;
@@ -124,12 +126,16 @@ impl Fixture {
         it
     }
 
+    pub(super) fn instant(&self) -> Instant {
+        Instant::START.plus(Duration::from_micros(self.now))
+    }
+
     pub(super) fn feed(&mut self, input: Input) {
         self.feed_all(vec![input]);
     }
 
     pub(super) fn feed_all(&mut self, inputs: Vec<Input>) {
-        let commands = self.engine.handle_all(inputs, self.now);
+        let commands = self.engine.handle_all(inputs, self.instant());
         for command in commands {
             match command {
                 Command::CallState { batch, body, timeout_ms } => {

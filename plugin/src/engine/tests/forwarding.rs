@@ -1,5 +1,7 @@
 //! Tests of the request that the upstream gets: its cluster, headers and body.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{Claimed, Event, FilterEvent, Reply};
 use latchkey_core::record::Fence;
 use latchkey_core::wire::encode_reply;
@@ -45,7 +47,7 @@ fn a_later_attempt_sends_its_own_attempt_number_and_fencing_token_upstream() {
         fence: Fence(99),
         attempt: 3,
         sent: 2,
-        lease_left_us: LEASE,
+        lease_left: Duration::from_micros(LEASE),
         candidate: claim.claim().candidates[0].clone(),
         terms: claim.claim().terms,
     };

@@ -1,5 +1,7 @@
 //! After the rule's timeout, the engine keeps waiting for the upstream's response.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{Claimed, FailKind, FilterEvent, Reply, Timing, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::wire::{encode_reply, state_v1 as wire, with_key_standing};
@@ -43,7 +45,7 @@ fn the_client_gets_the_usual_timeout_error_unless_the_server_says_that_retries_w
     let mut it = listening(|_| {});
     let (running, report) = timing_out(&mut it, "k1");
     assert_eq!(running.call.timeout_ms, TIMEOUT_MS + LISTEN_MS);
-    let listens = Timing::TimedOut { listens_us: u64::from(LISTEN_MS) * MS };
+    let listens = Timing::TimedOut { listens: Duration::from_micros(u64::from(LISTEN_MS) * MS) };
     assert_eq!((report.fail().kind, report.fail().timing), (FailKind::Ambiguous, listens));
     it.reply(&report, vec![reported()]);
 
@@ -108,7 +110,7 @@ fn failures_after_the_timeout_are_reported_but_the_late_answers_metric_omits_unk
         it.upstream(running.execution, answer);
         let report = it.call();
         assert_eq!((report.fail().kind, report.fail().timing), (kind, Timing::Late));
-        it.reply(&report, vec![fenced(Verdict::RetryLater { after_us: 0 })]);
+        it.reply(&report, vec![fenced(Verdict::RetryLater { after: Duration::ZERO })]);
         assert_eq!((it.counted(Metric::LateAnswers), it.counted(Metric::Fenced)), (counted, 0));
         it.assert_idle();
     }
@@ -118,7 +120,13 @@ fn failures_after_the_timeout_are_reported_but_the_late_answers_metric_omits_unk
 fn an_execution_that_lost_its_claim_still_reports_a_late_response() {
     let mut it = listening(|_| {});
     let (running, report) = timing_out(&mut it, "k1");
-    it.reply(&report, vec![fenced(Verdict::InProgress { age_us: 0, lease_left_us: 1 })]);
+    it.reply(
+        &report,
+        vec![fenced(Verdict::InProgress {
+            age: Duration::ZERO,
+            lease_left: Duration::from_micros(1),
+        })],
+    );
     it.upstream(running.execution, answered(201, b"paid"));
     assert!(is_completion(&it.call()));
 }
@@ -204,7 +212,12 @@ fn a_timeout_is_reported_as_an_open_call_also_if_the_late_answer_overtakes_that_
 #[test]
 fn a_duplicate_waits_through_the_timeout_and_asks_the_server_as_soon_as_the_late_answer_is_stored()
 {
-    let in_progress = || vec![refused(Verdict::InProgress { age_us: 0, lease_left_us: 1 })];
+    let in_progress = || {
+        vec![refused(Verdict::InProgress {
+            age: Duration::ZERO,
+            lease_left: Duration::from_micros(1),
+        })]
+    };
     let mut fixture = listening(|config| config["rules"][0]["on_conflict"] = json!({"wait": {}}));
     let running = fixture.running("k1");
     fixture.pass(u64::from(TIMEOUT_MS - 10) * MS);

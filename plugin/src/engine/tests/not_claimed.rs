@@ -1,5 +1,7 @@
 //! Claims that the server does not grant.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{FailKind, Verdict};
 use latchkey_core::record::{FinalKind, Outcome, Response};
 use latchkey_core::seal::Sealed;
@@ -12,10 +14,17 @@ use crate::metric::Metric;
 fn each_kind_of_refused_claim_has_its_status_and_metric_and_sends_nothing_upstream() {
     let response = Response::new(201, vec![], b"paid".to_vec());
     let verdicts = [
-        (Verdict::InProgress { age_us: 1, lease_left_us: 1 }, 409, Metric::Conflicts),
+        (
+            Verdict::InProgress {
+                age: Duration::from_micros(1),
+                lease_left: Duration::from_micros(1),
+            },
+            409,
+            Metric::Conflicts,
+        ),
         (completed(Outcome::Response(response)), 201, Metric::Replays),
         (completed(Outcome::Tombstone { status: 201, location: None }), 409, Metric::Replays),
-        (Verdict::RetryLater { after_us: 1 }, 503, Metric::RetryLater),
+        (Verdict::RetryLater { after: Duration::from_micros(1) }, 503, Metric::RetryLater),
         (Verdict::Exhausted { last_status: None }, 409, Metric::Exhausted),
         (Verdict::Held { last_status: None }, 409, Metric::Held),
     ];

@@ -2,6 +2,7 @@
 //! behind, and nothing is sent without a claim.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use latchkey_core::operation::{Claimed, FilterEvent, Reply, Verdict};
 use latchkey_core::record::{Fence, OnAmbiguous, Outcome, Response, Terms};
@@ -107,7 +108,10 @@ fn result(call: &StateCall, at: usize, kind: u8) -> wire::Result {
         12 => unreadable(),
         13 => undecodable(),
         14 => refused(if kind > 128 { Verdict::Spent } else { completed(outcome) }),
-        _ => fenced(Verdict::InProgress { age_us: u64::MAX, lease_left_us: u64::MAX }),
+        _ => fenced(Verdict::InProgress {
+            age: Duration::from_micros(u64::MAX),
+            lease_left: Duration::from_micros(u64::MAX),
+        }),
     }
 }
 
@@ -124,7 +128,7 @@ fn leave(call: &StateCall, at: usize, lease_left_us: u64) -> Option<wire::Result
         fence: Fence(FENCE),
         attempt: u32::try_from(lease_left_us % 3).unwrap_or(0),
         sent: u32::MAX,
-        lease_left_us,
+        lease_left: Duration::from_micros(lease_left_us),
         candidate: claim.candidates[0].clone(),
         terms: Terms { on_ambiguous, ..claim.terms },
     })))

@@ -1,5 +1,7 @@
 //! What clients get under `on_ambiguous: ask`, while the server asks the service if an attempt took effect.
 
+use std::time::Duration;
+
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 use latchkey_core::operation::{Claimed, FailKind, Reply, Verdict};
 use latchkey_core::record::{Fence, OnAmbiguous, Outcome, Response, Terms};
@@ -75,7 +77,7 @@ fn first_response(
         fence: Fence(FENCE),
         attempt: sent,
         sent,
-        lease_left_us: LEASE,
+        lease_left: Duration::from_micros(LEASE),
         candidate: call.claim().candidates[0].clone(),
         terms: Terms { on_ambiguous, ..call.claim().terms },
     };
@@ -210,7 +212,13 @@ fn a_duplicate_keeps_waiting_if_the_request_on_its_worker_ends_with_an_unknown_o
     let running = it.running("k1");
     let duplicate = it.submit("k1");
     let claim = it.call();
-    it.reply(&claim, vec![refused(Verdict::InProgress { age_us: 1, lease_left_us: LEASE })]);
+    it.reply(
+        &claim,
+        vec![refused(Verdict::InProgress {
+            age: Duration::from_micros(1),
+            lease_left: Duration::from_micros(LEASE),
+        })],
+    );
     it.upstream(running.execution, answered(500, b"oops"));
     let report = it.call();
     it.reply(&report, vec![reported()]);

@@ -1,5 +1,7 @@
 //! The engine calls again after a call that provably did not reach the service.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{FailKind, Timing, Verdict};
 use latchkey_core::record::Outcome;
 use serde_json::{Value, json};
@@ -175,7 +177,7 @@ fn an_execution_that_has_lost_its_key_repeats_nothing() {
     let running = fixture.running("k1");
     fixture.pass(LEASE / 3);
     let renewal = fixture.call();
-    fixture.reply(&renewal, vec![fenced(Verdict::RetryLater { after_us: 0 })]);
+    fixture.reply(&renewal, vec![fenced(Verdict::RetryLater { after: Duration::ZERO })]);
     refuse(&mut fixture, &running);
     assert_key_is_free(&mut fixture, &running);
 }

@@ -1,5 +1,7 @@
 //! Replies of the server and the upstream, and executions at each stage.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{Claimed, Reply, Verdict};
 use latchkey_core::record::{Fence, Outcome};
 use latchkey_core::seal::Lock;
@@ -49,7 +51,7 @@ impl Fixture {
 
 /// A refusal that ends any claim.
 pub(super) fn retry_later() -> wire::Result {
-    refused(Verdict::RetryLater { after_us: 0 })
+    refused(Verdict::RetryLater { after: Duration::ZERO })
 }
 
 /// Grants the only claim of `call`, as its first attempt.
@@ -73,7 +75,7 @@ pub(super) fn grant(call: &StateCall, at: usize, lease_left_us: u64) -> Claimed 
         fence: Fence(FENCE),
         attempt: 1,
         sent: 1,
-        lease_left_us,
+        lease_left: Duration::from_micros(lease_left_us),
         candidate: claim.candidates[0].clone(),
         terms: claim.terms,
     }
@@ -96,7 +98,7 @@ pub(super) fn fenced(verdict: Verdict) -> wire::Result {
 }
 
 pub(super) fn renewed() -> wire::Result {
-    encode_reply(Reply::Renewed { lease_left_us: LEASE })
+    encode_reply(Reply::Renewed { lease_left: Duration::from_micros(LEASE) })
 }
 
 pub(super) fn reported() -> wire::Result {

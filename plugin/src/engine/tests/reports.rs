@@ -1,5 +1,7 @@
 //! The engine stores a known outcome however long that takes, and the client gets it in time.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{FailKind, Verdict};
 use latchkey_core::record::{Outcome, Response};
 
@@ -179,7 +181,14 @@ fn a_request_that_lost_its_claim_is_answered_from_the_keys_record() {
     let verdicts = [
         (completed(Outcome::Response(response)), 200, Metric::Replays),
         (Verdict::Held { last_status: None }, 409, Metric::Held),
-        (Verdict::InProgress { age_us: 1, lease_left_us: 1 }, 409, Metric::Conflicts),
+        (
+            Verdict::InProgress {
+                age: Duration::from_micros(1),
+                lease_left: Duration::from_micros(1),
+            },
+            409,
+            Metric::Conflicts,
+        ),
         (Verdict::Mismatch(Vec::new()), 422, Metric::Mismatches),
         (Verdict::Spent, 503, Metric::RetryLater),
     ];

@@ -1,5 +1,7 @@
 //! Duplicates that wait for the outcome of a running execution.
 
+use std::time::Duration;
+
 use latchkey_core::operation::{FailKind, Reply, Verdict};
 use latchkey_core::record::{Outcome, Response};
 use latchkey_core::wire::encode_reply;
@@ -21,7 +23,7 @@ fn fixture() -> Fixture {
 }
 
 fn in_progress() -> Verdict {
-    Verdict::InProgress { age_us: 1, lease_left_us: LEASE }
+    Verdict::InProgress { age: Duration::from_micros(1), lease_left: Duration::from_micros(LEASE) }
 }
 
 fn paid() -> Verdict {

@@ -21,6 +21,7 @@ use crate::engine::policy::Duplicates;
 use crate::engine::{Command, Engine};
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
+use crate::time::Instant;
 
 /// How many waiting requests of a login session retry their claim as soon as the session's running
 /// request ends. The others finish their backoff first.
@@ -28,15 +29,15 @@ const WOKEN_MAX: usize = 16;
 
 impl Engine {
     /// Answers the waiters whose deadline has passed, and tells their clients to retry.
-    pub(in crate::engine) fn time_out_waiters(&mut self, now_us: u64, out: &mut Vec<Command>) {
+    pub(in crate::engine) fn time_out_waiters(&mut self, now: Instant, out: &mut Vec<Command>) {
         if self.waits.by_key.is_empty() {
             return;
         }
 
         let mut timed_out = Vec::new();
         for (&id, execution) in &self.executions {
-            if let Stage::Waiting { until_us, .. } = execution.stage
-                && now_us >= until_us
+            if let Stage::Waiting { until, .. } = execution.stage
+                && now >= until
             {
                 timed_out.push(id);
             }
@@ -44,7 +45,7 @@ impl Engine {
 
         for id in timed_out {
             self.answer_timed_out_waiter(id, out);
-            self.end_waiter(id, now_us);
+            self.end_waiter(id, now);
         }
     }
 
@@ -80,10 +81,15 @@ impl Engine {
     /// Gives the response of execution `id` to its waiting duplicates, once the server has replied
     /// to the report of the outcome. If that response cannot be shared, the first duplicate polls
     /// the server immediately.
-    pub(in crate::engine) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+    pub(in crate::engine) fn wake_waiters(
+        &mut self,
+        id: u64,
+        now: Instant,
+        out: &mut Vec<Command>,
+    ) {
         let Some(finished) = self.executions.get(&id) else { return };
         if finished.policy().duplicates == Duplicates::ServerDecides {
-            return self.wake_session(finished.identity, now_us);
+            return self.wake_session(finished.identity, now);
         }
 
         let Some(queue) = self.waits.by_key.get(&finished.queue_id()) else { return };
@@ -96,15 +102,15 @@ impl Engine {
             && let Some(rule) = self.config.rules.get(finished.rule)
             && let Some((response, metric)) = finished.response_for_waiters(rule)
         {
-            self.answer_waiters(leader_id, response, metric, now_us, out);
+            self.answer_waiters(leader_id, response, metric, now, out);
         } else if let OperationState::Paused { .. } = leader.operation {
-            self.enqueue(leader_id, None, now_us);
+            self.enqueue(leader_id, None, now);
         }
     }
 
     /// Lets the waiting requests of a login `session` claim again at once, because its running
     /// request has ended. They get no shared response: the server decides for each of them.
-    fn wake_session(&mut self, session: Identity, now_us: u64) {
+    fn wake_session(&mut self, session: Identity, now: Instant) {
         // The lowest and the highest execution id span all queues of this session.
         let first_id = session_queue_id(session, [0; 16]);
         let last_id = session_queue_id(session, [u8::MAX; 16]);
@@ -122,7 +128,7 @@ impl Engine {
             if let Some(waiter) = self.executions.get(&id)
                 && let OperationState::Paused { .. } = waiter.operation
             {
-                self.enqueue(id, None, now_us);
+                self.enqueue(id, None, now);
             }
         }
     }
@@ -133,7 +139,7 @@ impl Engine {
         &mut self,
         leader: u64,
         verdict: Verdict<Outcome>,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         let Some(execution) = self.executions.get(&leader) else { return };
@@ -141,7 +147,7 @@ impl Engine {
 
         let (response, metric) = HttpResponse::verdict(verdict, rule);
         let response = response.about(execution.key_standing, &rule.responses);
-        self.answer_waiters(leader, response, metric, now_us, out);
+        self.answer_waiters(leader, response, metric, now, out);
     }
 
     /// Gives `response` to the polling duplicate, and to all in its queue with the same
@@ -151,10 +157,10 @@ impl Engine {
         leader_id: u64,
         response: HttpResponse,
         metric: Metric,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
-        let Some(answered) = self.dequeue_same_requests(leader_id, now_us) else { return };
+        let Some(answered) = self.dequeue_same_requests(leader_id, now) else { return };
 
         let mut streams = Vec::new();
         for id in answered {

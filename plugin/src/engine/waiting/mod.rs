@@ -39,11 +39,13 @@ mod answers;
 mod statistics;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use latchkey_core::fingerprint::Fingerprint;
 use latchkey_core::key::identity::{Identity, framed_digest};
 use latchkey_core::operation::{Claim, Verdict};
 use latchkey_core::record::Outcome;
+use latchkey_core::time::micros;
 
 use super::client::IN_PROGRESS;
 use super::execution::{Execution, OperationState, Stage};
@@ -52,16 +54,17 @@ use super::{Command, Engine};
 use crate::metric::Metric;
 use crate::request::Guarded;
 use crate::responses::HttpResponse;
+use crate::time::{Instant, millis};
 
-/// The first backoff before waiting duplicates poll the server, in µs. A fast execution has
+/// The first backoff before waiting duplicates poll the server. A fast execution has
 /// finished by then.
-const PAUSE_MIN_US: u64 = 50_000;
+const PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// The longest backoff between polls. A waiting duplicate sees an outcome from another worker at
 /// most this late.
-const PAUSE_MAX_US: u64 = 1_000_000;
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// More doublings of [`PAUSE_MIN_US`] would only exceed the cap, and could overflow the shift.
+/// More doublings of [`PAUSE_MIN`] would only exceed the cap, and could overflow the shift.
 const DOUBLINGS_MAX: u32 = 10;
 
 /// All duplicates on this worker that wait for the outcome of their key.
@@ -84,7 +87,7 @@ struct WaitQueue {
     /// with this count.
     tries: u32,
     /// When the store last said that the key has no result yet.
-    seen_us: u64,
+    seen_at: Instant,
     /// What the duplicates were waiting for at the last poll: a running request, or the service's
     /// answer to whether an earlier attempt took effect.
     awaited: Awaited,
@@ -122,14 +125,14 @@ impl WaitQueues {
         id: u64,
         execution: &Execution,
         fingerprint: Fingerprint,
-        now_us: u64,
+        now: Instant,
     ) -> usize {
         let empty_queue = WaitQueue {
             rule: execution.rule,
             fingerprint,
             members: VecDeque::new(),
             tries: 0,
-            seen_us: now_us,
+            seen_at: now,
             awaited: Awaited::Execution,
         };
         let queue = self.by_key.entry(execution.queue_id()).or_insert(empty_queue);
@@ -155,7 +158,7 @@ impl Engine {
     ///
     /// If their last poll is older, the running request may have failed since. A retry after that
     /// failure may run, and must not share the failure with the waiters.
-    pub(super) fn can_join_waiters(&self, request: &Guarded, now_us: u64) -> bool {
+    pub(super) fn can_join_waiters(&self, request: &Guarded, now: Instant) -> bool {
         let Some(queue) = self.waits.by_key.get(&queue_id_of(request.identity, &request.claim))
         else {
             return false;
@@ -164,28 +167,28 @@ impl Engine {
         let fingerprint = request.claim.candidates.first().map(|candidate| &candidate.fingerprint);
         queue.rule == request.rule
             && Some(&queue.fingerprint) == fingerprint
-            && now_us.saturating_sub(queue.seen_us) < PAUSE_MIN_US
+            && now.since(queue.seen_at) < PAUSE_MIN
     }
 
     /// Lets a new request wait without a claim of its own. It has found what the other waiters have
     /// just found.
-    pub(super) fn join_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn join_waiters(&mut self, id: u64, now: Instant, out: &mut Vec<Command>) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.operation = OperationState::Idle;
             let queue = self.waits.by_key.get(&execution.queue_id());
             execution.note_conflict(queue.map(|queue| queue.awaited), out);
         }
 
-        self.wait(id, IN_PROGRESS, now_us, out);
+        self.wait(id, IN_PROGRESS, now, out);
         self.remove_if_finished(id);
     }
 
     /// Records when the store last told the waiting duplicate `id` that its key has no result yet.
-    pub(super) fn note_still_undecided(&mut self, id: u64, awaited: Awaited, now_us: u64) {
+    pub(super) fn note_still_undecided(&mut self, id: u64, awaited: Awaited, now: Instant) {
         if let Some(execution) = self.executions.get(&id)
             && let Some(queue) = self.waits.by_key.get_mut(&execution.queue_id())
         {
-            queue.seen_us = now_us;
+            queue.seen_at = now;
             queue.awaited = awaited;
         }
     }
@@ -197,14 +200,14 @@ impl Engine {
         &mut self,
         id: u64,
         verdict: Verdict<Outcome>,
-        now_us: u64,
+        now: Instant,
         out: &mut Vec<Command>,
     ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         if let Stage::Waiting { .. } = execution.stage {
             // This waiting duplicate has polled again and the key still has no result, so back off.
-            return self.pause_leader(id, now_us);
+            return self.pause_leader(id, now);
         }
 
         let has_room = self.waits.waiters < self.config.limits.waiters_max as usize;
@@ -220,45 +223,45 @@ impl Engine {
             }
         };
 
-        let wait_us = u64::from(rule.on_conflict.wait_ms).saturating_mul(1_000);
-        execution.begin_waiting(now_us.saturating_add(wait_us));
+        let wait = millis(rule.on_conflict.wait_ms);
+        execution.begin_waiting(now.plus(wait));
         out.push(Command::Count(Metric::Waits));
 
-        let queue_length = self.waits.push(id, execution, fingerprint, now_us);
+        let queue_length = self.waits.push(id, execution, fingerprint, now);
         if queue_length == 1 {
-            self.make_leader(id, now_us);
+            self.make_leader(id, now);
         }
     }
 
-    fn make_leader(&mut self, id: u64, now_us: u64) {
+    fn make_leader(&mut self, id: u64, now: Instant) {
         if let Some(execution) = self.executions.get_mut(&id)
             && let Stage::Waiting { leads, .. } = &mut execution.stage
         {
             *leads = true;
-            self.pause_leader(id, now_us);
+            self.pause_leader(id, now);
         }
     }
 
     /// Schedules the next poll (a repeated claim) of the first waiting duplicate, with exponential
     /// backoff and jitter.
-    fn pause_leader(&mut self, id: u64, now_us: u64) {
+    fn pause_leader(&mut self, id: u64, now: Instant) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(queue) = self.waits.by_key.get_mut(&execution.queue_id()) else { return };
 
-        let pause_max_us =
-            PAUSE_MIN_US.saturating_mul(1 << queue.tries.min(DOUBLINGS_MAX)).min(PAUSE_MAX_US);
+        let pause_max =
+            PAUSE_MIN.saturating_mul(1 << queue.tries.min(DOUBLINGS_MAX)).min(PAUSE_MAX);
         queue.tries = queue.tries.saturating_add(1);
 
-        // The pause is between 50 % and 100 % of `pause_max_us`.
-        let half_us = pause_max_us / 2;
-        let jitter_us = execution.jitter_seed().checked_rem(half_us.max(1)).unwrap_or(0);
-        let until_us = now_us.saturating_add(half_us).saturating_add(jitter_us);
-        execution.operation = OperationState::Paused { until_us, group: None };
+        // The pause is between 50 % and 100 % of `pause_max`.
+        let half = pause_max.checked_div(2).unwrap_or_default();
+        let jitter_us = execution.jitter_seed().checked_rem(micros(half)).unwrap_or(0);
+        let until = now.plus(half).plus(Duration::from_micros(jitter_us));
+        execution.operation = OperationState::Paused { until, group: None };
     }
 
     /// Removes a waiting duplicate from its queue. If it was the first, the next duplicate takes
     /// over polling.
-    pub(super) fn remove_waiter(&mut self, id: u64, now_us: u64) {
+    pub(super) fn remove_waiter(&mut self, id: u64, now: Instant) {
         let Some(execution) = self.executions.get(&id) else { return };
         let queue_id = execution.queue_id();
         let Some(queue) = self.waits.by_key.get_mut(&queue_id) else { return };
@@ -271,21 +274,19 @@ impl Engine {
             None => {
                 self.waits.by_key.remove(&queue_id);
             }
-            Some(next) if position == 0 => self.make_leader(next, now_us),
+            Some(next) if position == 0 => self.make_leader(next, now),
             Some(_) => {}
         }
     }
 
     /// Takes a webhook event out of the queue of waiting duplicates and restarts its claim, because
     /// a forged event has changed the key's record.
-    pub(super) fn restart_claim(&mut self, id: u64, now_us: u64) {
-        self.remove_waiter(id, now_us);
+    pub(super) fn restart_claim(&mut self, id: u64, now: Instant) {
+        self.remove_waiter(id, now);
 
         let Some(execution) = self.executions.get_mut(&id) else { return };
         execution.stage = match std::mem::replace(&mut execution.stage, Stage::Gone) {
-            Stage::Waiting { until_us, request, .. } => {
-                Stage::Claiming { give_up_us: until_us, request }
-            }
+            Stage::Waiting { until, request, .. } => Stage::Claiming { give_up_at: until, request },
             stage @ (Stage::Claiming { .. }
             | Stage::Executing
             | Stage::Reporting { .. }
@@ -296,8 +297,8 @@ impl Engine {
     }
 
     /// Ends a waiting duplicate whose client has hung up or has been answered.
-    pub(super) fn end_waiter(&mut self, id: u64, now_us: u64) {
-        self.remove_waiter(id, now_us);
+    pub(super) fn end_waiter(&mut self, id: u64, now: Instant) {
+        self.remove_waiter(id, now);
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.stop_waiting();
         }
@@ -306,7 +307,7 @@ impl Engine {
 
     /// Takes the leader, and the waiters with its fingerprint, out of their queue. The first of the
     /// others becomes the leader. `None` if there is no such queue.
-    fn dequeue_same_requests(&mut self, leader_id: u64, now_us: u64) -> Option<Vec<u64>> {
+    fn dequeue_same_requests(&mut self, leader_id: u64, now: Instant) -> Option<Vec<u64>> {
         let leader = self.executions.get(&leader_id)?;
         let queue_id = leader.queue_id();
         let mut queue = self.waits.by_key.remove(&queue_id)?;
@@ -323,7 +324,7 @@ impl Engine {
 
         if let Some(next) = queue.members.front().copied() {
             self.waits.by_key.insert(queue_id, queue);
-            self.make_leader(next, now_us);
+            self.make_leader(next, now);
         }
 
         self.waits.waiters = self.waits.waiters.saturating_sub(dequeued.len());
@@ -359,10 +360,10 @@ impl Execution {
         queue_id_of(self.identity, &self.claim)
     }
 
-    fn begin_waiting(&mut self, until_us: u64) {
+    fn begin_waiting(&mut self, until: Instant) {
         let stage = std::mem::replace(&mut self.stage, Stage::Gone);
         self.stage = match stage {
-            Stage::Claiming { request, .. } => Stage::Waiting { until_us, request, leads: false },
+            Stage::Claiming { request, .. } => Stage::Waiting { until, request, leads: false },
             Stage::Waiting { .. }
             | Stage::Executing
             | Stage::Reporting { .. }

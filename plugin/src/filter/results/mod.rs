@@ -10,17 +10,20 @@ mod misses;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
+use std::time::Duration;
 
 use latchkey_core::config::{ClientName, Config};
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::problem::Kind;
 use latchkey_core::request::misses::{Missed, Reason};
+use latchkey_core::time::micros;
 use latchkey_core::wire::state_v1::{ResultCount, ResultReport};
 
 use self::misses::Misses;
 use super::host::{Host, IdMap};
 use crate::engine::SlowPart;
 use crate::responses::{BYPASSED, EXECUTED, REPLAYED};
+use crate::time::Instant;
 
 /// The client has hung up before it had a response.
 pub(super) const ABANDONED: &str = "abandoned";
@@ -37,14 +40,14 @@ const NAMED_MAX: usize = 128;
 
 /// The shortest time between two reports of request counts to the server. Each costs the store one
 /// write.
-const REPORT_EVERY_US: u64 = 5_000_000;
+const REPORT_EVERY: Duration = Duration::from_secs(5);
 
 /// The most reports of request counts that are queued for the server. While the queue is full,
 /// counts accumulate for the next report.
 const UNSENT_MAX: usize = 24;
 
 /// How often the filter asks for Envoy's log level, which operators can change at any time.
-const LOG_LEVEL_EVERY_US: u64 = 1_000_000;
+const LOG_LEVEL_EVERY: Duration = Duration::from_secs(1);
 
 /// The rule and client under which a request is counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,7 +76,7 @@ struct OpenRequest {
     /// Whether the request has found another request running with its key.
     is_conflict: bool,
     /// When the request's headers arrived. `None` unless the log level was debug.
-    began_us: Option<u64>,
+    began_at: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -85,7 +88,7 @@ struct Count {
 
 struct UnsentReport {
     /// The time of the report's first count.
-    since_us: u64,
+    since: Instant,
     report: ResultReport,
 }
 
@@ -102,13 +105,13 @@ pub(super) struct Results {
     misses: RefCell<Misses>,
     /// When a timer tick first saw request counts that are not yet in a statistics report for the
     /// server.
-    counted_since_us: Cell<Option<u64>>,
+    counted_since: Cell<Option<Instant>>,
     /// The reports of request counts that wait for a call.
     unsent: RefCell<VecDeque<UnsentReport>>,
-    next_report_us: Cell<u64>,
+    next_report_at: Cell<Instant>,
     slow_part: Cell<Option<SlowPart>>,
     is_debugging: Cell<bool>,
-    next_log_level_us: Cell<u64>,
+    next_log_level_at: Cell<Instant>,
 }
 
 impl Results {
@@ -123,12 +126,12 @@ impl Results {
             misses: RefCell::default(),
             open: RefCell::default(),
             counts: RefCell::default(),
-            counted_since_us: Cell::default(),
+            counted_since: Cell::default(),
             unsent: RefCell::default(),
-            next_report_us: Cell::default(),
+            next_report_at: Cell::default(),
             slow_part: Cell::default(),
             is_debugging: Cell::new(host.is_debugging()),
-            next_log_level_us: Cell::default(),
+            next_log_level_at: Cell::default(),
             host,
         }
     }
@@ -145,9 +148,9 @@ impl Results {
     /// Saves the rule and client of the request on `stream`, to count the request once it is
     /// answered.
     pub(super) fn begin(&self, stream: u32, attribution: Attribution) {
-        let began_us = self.is_debugging().then(|| self.host.now_us());
+        let began_at = self.is_debugging().then(|| self.host.now());
         if let Ok(mut open) = self.open.try_borrow_mut() {
-            let request = OpenRequest { attribution, meaning: None, is_conflict: false, began_us };
+            let request = OpenRequest { attribution, meaning: None, is_conflict: false, began_at };
             open.insert(stream, request);
         }
     }
@@ -207,12 +210,12 @@ impl Results {
     /// client and `result`.
     pub(super) fn count(&self, attribution: Attribution, result: &'static str) {
         let request =
-            OpenRequest { attribution, meaning: None, is_conflict: false, began_us: None };
+            OpenRequest { attribution, meaning: None, is_conflict: false, began_at: None };
         self.add(request, ClientResult { result, headline: "" });
     }
 
     fn add(&self, request: OpenRequest, mut client_result: ClientResult) {
-        let OpenRequest { attribution, is_conflict, began_us, .. } = request;
+        let OpenRequest { attribution, is_conflict, began_at, .. } = request;
         if let Some(slow_part) = self.slow_part.get()
             && client_result.result == Kind::GatewayOverloaded.slug()
         {
@@ -222,9 +225,9 @@ impl Results {
         if self.is_debugging.get() {
             let ClientResult { result, headline } = client_result;
             self.host.note_result(result, headline);
-            let took = match began_us {
-                Some(began_us) => {
-                    format!(" took_us={}", self.host.now_us().saturating_sub(began_us))
+            let took = match began_at {
+                Some(began_at) => {
+                    format!(" took_us={}", micros(self.host.now().since(began_at)))
                 }
                 None => String::new(),
             };
@@ -259,29 +262,29 @@ impl Results {
     }
 
     /// Does the periodic work, at each tick of the worker's timer.
-    pub(super) fn tick(&self, now_us: u64, is_draining: bool) {
-        self.refresh_log_level(now_us);
-        self.queue_report_if_due(now_us, is_draining);
+    pub(super) fn tick(&self, now: Instant, is_draining: bool) {
+        self.refresh_log_level(now);
+        self.queue_report_if_due(now, is_draining);
     }
 
-    fn refresh_log_level(&self, now_us: u64) {
-        if now_us >= self.next_log_level_us.get() {
-            self.next_log_level_us.set(now_us.saturating_add(LOG_LEVEL_EVERY_US));
+    fn refresh_log_level(&self, now: Instant) {
+        if now >= self.next_log_level_at.get() {
+            self.next_log_level_at.set(now.plus(LOG_LEVEL_EVERY));
             self.is_debugging.set(self.host.is_debugging());
         }
     }
 
     /// Turns the counts into a report for the server when one is due. A draining worker is about to
     /// stop, so it does not wait.
-    fn queue_report_if_due(&self, now_us: u64, is_draining: bool) {
+    fn queue_report_if_due(&self, now: Instant, is_draining: bool) {
         let Ok(mut unsent) = self.unsent.try_borrow_mut() else { return };
         if !self.has_counts() {
             return;
         }
 
-        let since_us = self.counted_since_us.get().unwrap_or(now_us);
-        self.counted_since_us.set(Some(since_us));
-        let is_due = is_draining || now_us >= self.next_report_us.get();
+        let since = self.counted_since.get().unwrap_or(now);
+        self.counted_since.set(Some(since));
+        let is_due = is_draining || now >= self.next_report_at.get();
         if !is_due || unsent.len() >= UNSENT_MAX {
             return;
         }
@@ -291,9 +294,9 @@ impl Results {
             misses: self.take_misses(),
             ..ResultReport::default()
         };
-        unsent.push_back(UnsentReport { since_us, report });
-        self.counted_since_us.set(None);
-        self.next_report_us.set(now_us.saturating_add(REPORT_EVERY_US));
+        unsent.push_back(UnsentReport { since, report });
+        self.counted_since.set(None);
+        self.next_report_at.set(now.plus(REPORT_EVERY));
     }
 
     fn take_counts(&self) -> Vec<ResultCount> {
@@ -325,9 +328,9 @@ impl Results {
     }
 
     /// Takes the oldest queued report, and sets its age: the time since its first count.
-    pub(super) fn take_report(&self, now_us: u64) -> Option<ResultReport> {
-        let UnsentReport { since_us, report } = self.unsent.try_borrow_mut().ok()?.pop_front()?;
-        Some(ResultReport { ago_us: now_us.saturating_sub(since_us), ..report })
+    pub(super) fn take_report(&self, now: Instant) -> Option<ResultReport> {
+        let UnsentReport { since, report } = self.unsent.try_borrow_mut().ok()?.pop_front()?;
+        Some(ResultReport { ago_us: micros(now.since(since)), ..report })
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -11,6 +11,7 @@ use latchkey_core::http::problem::Kind;
 
 use super::Running;
 use crate::engine::{CallResult, Command, Input};
+use crate::time::Instant;
 
 /// The most actions, such as responses or upstream calls, in one callback. Envoy runs them when the
 /// callback returns, each nested in the one before. About 300 responses overflow V8's stack, which
@@ -61,7 +62,7 @@ impl Backlog {
 impl Running {
     /// Runs up to `actions_left` queued commands, such as answering a client. Returns failures as
     /// inputs for the engine.
-    pub(super) fn run_backlog(&mut self, actions_left: &mut usize, now_us: u64) -> Vec<Input> {
+    pub(super) fn run_backlog(&mut self, actions_left: &mut usize, now: Instant) -> Vec<Input> {
         let mut failures = Vec::new();
         while *actions_left > 0
             && let Some(command) = self.backlog.pop()
@@ -69,7 +70,7 @@ impl Running {
             *actions_left = actions_left.saturating_sub(1);
 
             if let Some(execution) = execution_sent_by(&command)
-                && !self.engine.has_claim(execution, now_us)
+                && !self.engine.has_claim(execution, now)
             {
                 // Do not send the request: its lease ran out while it was queued, so another
                 // gateway may own the key.

@@ -34,11 +34,11 @@ impl Running {
     /// Sends the queued background reports and request counts to the server. No request waits for
     /// this call.
     pub(super) fn send_reports(&mut self) {
-        let now_us = self.host.now_us();
+        let now = self.host.now();
         // A root context that is draining (`owes_done`) or replaced must not let its counts wait.
         let is_replaced = self.shared.revision.as_ref().is_some_and(|it| it.is_replaced());
-        self.shared.results.tick(now_us, self.owes_done || is_replaced);
-        if let Some(body) = self.reports.next_call(&self.shared, now_us) {
+        self.shared.results.tick(now, self.owes_done || is_replaced);
+        if let Some(body) = self.reports.next_call(&self.shared, now) {
             self.call_server(Pending::Reports, &body, self.shared.config.state.timeout_ms);
         }
     }

@@ -42,7 +42,7 @@ impl Running {
             Some(token) => {
                 self.login_calls.insert(token, *id);
             }
-            None => self.shared.logins.end_call(*id, None, &[], self.host.now_us()),
+            None => self.shared.logins.end_call(*id, None, &[], self.host.now()),
         }
     }
 
@@ -55,7 +55,7 @@ impl Running {
         let (status, _) = split_response(pairs);
 
         let status = status.filter(|_| body.len() == body_size);
-        self.shared.logins.end_call(id, status, &body, host.now_us());
+        self.shared.logins.end_call(id, status, &body, host.now());
         self.run_engine([]);
     }
 }

@@ -36,6 +36,7 @@ use super::revisions;
 use super::shared::Shared;
 use super::stream::Stream;
 use crate::engine::{Command, Engine, Input};
+use crate::time::{Instant, millis};
 
 /// The usual tick interval: a tenth of the shortest useful `state.timeout_ms`.
 const TICK_MS: u32 = 50;
@@ -137,7 +138,7 @@ impl Root {
         let message = self.host.buffer(Buffer::Message, size);
         // Treat a truncated message as unreadable.
         let message = if message.len() == size { message.as_slice() } else { &[] };
-        if let Some(call) = running.state_streams.on_message(token, message, self.host.now_us()) {
+        if let Some(call) = running.state_streams.on_message(token, message, self.host.now()) {
             running.finish_call(call);
         }
     }
@@ -193,7 +194,7 @@ impl Root {
 
 impl Running {
     fn on_tick(&mut self) {
-        self.note_timer_start(self.host.now_us());
+        self.note_timer_start(self.host.now());
 
         let cluster = &self.shared.config.state.cluster;
         let timed_out =
@@ -228,29 +229,29 @@ impl Running {
 
     /// Lets the engine measure the worker's delay by the next tick. Calls on streams get the time
     /// that the worker has lost since the last one.
-    fn note_timer_start(&mut self, now_us: u64) {
+    fn note_timer_start(&mut self, now: Instant) {
         if !self.host.keeps_tick_period() {
             return;
         }
 
-        let lost_us = self.engine.start_timer(self.tick_ms, now_us);
-        let timeout_us = u64::from(self.shared.config.state.timeout_ms).saturating_mul(1_000);
-        self.state_streams.postpone_calls(lost_us, timeout_us);
+        let lost = self.engine.start_timer(self.tick_ms, now);
+        let timeout = millis(self.shared.config.state.timeout_ms);
+        self.state_streams.postpone_calls(lost, timeout);
     }
 
     /// Runs the engine and its commands. Inputs that streams have queued come before `inputs`, so
     /// that the engine's memory accounting includes all submitted requests.
     fn run_engine(&mut self, inputs: impl IntoIterator<Item = Input>) {
         self.run_logins();
-        let now_us = self.host.now_us();
+        let now = self.host.now();
         self.engine.report_unguarded(self.shared.metrics.take_unguarded());
-        self.engine.set_state_stream(self.state_streams.is_in_use(now_us));
+        self.engine.set_state_stream(self.state_streams.is_in_use(now));
 
         let queued = self.shared.mailbox.take().into_iter();
-        let commands = self.engine.handle_all(queued.chain(inputs), now_us);
-        self.run_commands(commands, now_us);
+        let commands = self.engine.handle_all(queued.chain(inputs), now);
+        self.run_commands(commands, now);
 
-        self.update_tick_period(now_us);
+        self.update_tick_period(now);
         self.publish_load();
 
         // The drain has finished, so let Envoy destroy this root context.
@@ -263,17 +264,17 @@ impl Running {
 
     /// Runs `commands`, and those with which the engine reacts to their failures. Actions beyond
     /// the limit for one callback stay in the backlog, for which another callback is scheduled.
-    fn run_commands(&mut self, mut commands: Vec<Command>, now_us: u64) {
+    fn run_commands(&mut self, mut commands: Vec<Command>, now: Instant) {
         let mut actions_left = ACTIONS_PER_CALLBACK;
         loop {
             let immediate = self.backlog.queue_actions(commands);
             let mut failures: Vec<_> =
                 immediate.into_iter().filter_map(|command| self.run_command(command)).collect();
-            failures.extend(self.run_backlog(&mut actions_left, now_us));
+            failures.extend(self.run_backlog(&mut actions_left, now));
             if failures.is_empty() {
                 break;
             }
-            commands = self.engine.handle_all(failures, now_us);
+            commands = self.engine.handle_all(failures, now);
         }
 
         if !self.backlog.is_empty() || self.shared.logins.has_work() {
@@ -283,8 +284,8 @@ impl Running {
 
     /// Ticks faster while the engine holds back messages (operations) for the server, because a
     /// tick may be what sends them.
-    fn update_tick_period(&mut self, now_us: u64) {
-        let tick_ms = if self.engine.is_gathering(now_us) {
+    fn update_tick_period(&mut self, now: Instant) {
+        let tick_ms = if self.engine.is_gathering(now) {
             GATHERING_TICK_MS
         } else if self.engine.is_spacing() {
             SPACING_TICK_MS
@@ -295,7 +296,7 @@ impl Running {
         if tick_ms != self.tick_ms {
             self.tick_ms = tick_ms;
             self.host.set_tick_period_ms(tick_ms);
-            self.note_timer_start(now_us);
+            self.note_timer_start(now);
         }
     }
 

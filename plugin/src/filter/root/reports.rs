@@ -8,15 +8,18 @@
 //! A *sign of life* is such a call without reports. It tells the server that a worker which has
 //! recently had requests can still reach it.
 
-use latchkey_core::time::SECOND_US;
+use std::time::Duration;
+
+use latchkey_core::time::micros;
 use latchkey_core::wire::state_v1::Observations;
 use latchkey_core::wire::{Message as _, SIGN_OF_LIFE_EVERY_S, SIGNS_OF_LIFE_FOR_S};
 
 use crate::engine::CallResult;
 use crate::filter::shared::Shared;
+use crate::time::Instant;
 
 /// The shortest interval between two calls, unless reports pile up.
-const CALL_INTERVAL_US: u64 = SECOND_US;
+const CALL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One worker's calls with reports. At most one is in flight.
 #[derive(Default)]
@@ -28,15 +31,15 @@ pub(super) struct Reports {
     /// How many calls have got an id.
     calls: u64,
     /// The call that no server has taken yet. Its reports have the ages that they had at
-    /// `last_call_us`.
+    /// `last_call_at`.
     unconfirmed: Option<Observations>,
     /// Whether that call has reports, and is not only a sign of life.
     call_has_reports: bool,
     is_in_flight: bool,
-    last_call_us: u64,
+    last_call_at: Instant,
     /// The worker sends signs of life until this time, because silence would mean that its
     /// requests may be failing.
-    signs_of_life_until_us: u64,
+    signs_of_life_until: Instant,
 }
 
 impl Reports {
@@ -59,36 +62,36 @@ impl Reports {
 
     /// The body of the next call, if one is due: the unconfirmed call again, or else a new one. The
     /// call then counts as in flight, so the caller must send it and call [`Self::call_ended`].
-    pub(super) fn next_call(&mut self, shared: &Shared, now_us: u64) -> Option<Vec<u8>> {
+    pub(super) fn next_call(&mut self, shared: &Shared, now: Instant) -> Option<Vec<u8>> {
         let Shared { observations, results, .. } = shared;
-        let quiet_us = now_us.saturating_sub(self.last_call_us);
-        if !self.may_call(shared, quiet_us) {
+        let quiet = now.since(self.last_call_at);
+        if !self.may_call(shared, quiet) {
             return None;
         }
 
         let has_reports =
             results.queued_reports() > 0 || !observations.is_empty() || observations.has_lost();
         let is_sign_of_life_due =
-            now_us < self.signs_of_life_until_us && quiet_us >= SIGN_OF_LIFE_EVERY_S * SECOND_US;
+            now < self.signs_of_life_until && quiet >= Duration::from_secs(SIGN_OF_LIFE_EVERY_S);
         if let Some(call) = &mut self.unconfirmed {
-            add_to_ages(call, quiet_us);
+            add_to_ages(call, quiet);
         } else if has_reports || is_sign_of_life_due {
-            self.unconfirmed = Some(self.new_call(shared, now_us));
+            self.unconfirmed = Some(self.new_call(shared, now));
             self.call_has_reports = has_reports;
         }
 
         let call = self.unconfirmed.as_ref()?;
         self.is_in_flight = true;
-        self.last_call_us = now_us;
+        self.last_call_at = now;
         Some(call.encode_to_vec())
     }
 
-    /// Whether a call may go out, `quiet_us` after the last one did.
-    fn may_call(&self, shared: &Shared, quiet_us: u64) -> bool {
+    /// Whether a call may go out, `quiet` after the last one did.
+    fn may_call(&self, shared: &Shared, quiet: Duration) -> bool {
         if self.is_in_flight {
             return false;
         }
-        if quiet_us >= CALL_INTERVAL_US {
+        if quiet >= CALL_INTERVAL {
             return true;
         }
 
@@ -98,16 +101,15 @@ impl Reports {
     }
 
     /// Takes the queued reports that fit in one call, and gives the call its id.
-    fn new_call(&mut self, shared: &Shared, now_us: u64) -> Observations {
+    fn new_call(&mut self, shared: &Shared, now: Instant) -> Observations {
         self.calls = self.calls.wrapping_add(1);
         let id = [&self.root[..], &self.calls.to_be_bytes()].concat();
 
-        let mut results = shared.results.take_report(now_us);
+        let mut results = shared.results.take_report(now);
         if let Some(report) = &mut results {
             report.id.clone_from(&id);
             if !report.counts.is_empty() {
-                self.signs_of_life_until_us =
-                    now_us.saturating_add(SIGNS_OF_LIFE_FOR_S * SECOND_US);
+                self.signs_of_life_until = now.plus(Duration::from_secs(SIGNS_OF_LIFE_FOR_S));
             }
         }
 
@@ -118,7 +120,7 @@ impl Reports {
             id,
             node: shared.gateway.clone(),
             worker: self.worker.to_vec(),
-            ..shared.observations.take(now_us)
+            ..shared.observations.take(now)
         }
     }
 
@@ -141,12 +143,12 @@ impl Reports {
     }
 }
 
-/// Makes the reports of a `call` that is sent again older by `elapsed_us`.
-fn add_to_ages(call: &mut Observations, elapsed_us: u64) {
+/// Makes the reports of a `call` that is sent again older by `elapsed`.
+fn add_to_ages(call: &mut Observations, elapsed: Duration) {
     for report in call.observations.iter_mut().chain(&mut call.refusals) {
-        report.ago_us = report.ago_us.saturating_add(elapsed_us);
+        report.ago_us = report.ago_us.saturating_add(micros(elapsed));
     }
     if let Some(report) = &mut call.results {
-        report.ago_us = report.ago_us.saturating_add(elapsed_us);
+        report.ago_us = report.ago_us.saturating_add(micros(elapsed));
     }
 }

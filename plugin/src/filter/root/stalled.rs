@@ -39,7 +39,7 @@ impl Running {
     pub(super) fn handle_slow_uploads(&self) {
         let Self { shared, host, .. } = self;
         let actions =
-            shared.uploads.check_slow(host.now_us(), &shared.config.limits, |stream, upload| {
+            shared.uploads.check_slow(host.now(), &shared.config.limits, |stream, upload| {
                 self.would_upload_pass(stream, upload)
             });
 

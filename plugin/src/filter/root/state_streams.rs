@@ -16,6 +16,8 @@
 //! A VM may fail while its streams are open. Envoy clears its pointer to a stream that ends, also
 //! without the VM (`GrpcStreamClientHandler::onRemoteClose`, since Envoy's pull request 38865).
 
+use std::time::Duration;
+
 use latchkey_core::http::classify::SERVICE_TIME_HEADER;
 use latchkey_core::wire::NOT_APPLIED_HEADER;
 use latchkey_core::wire::stream::{GO_AWAY, NOT_APPLIED, PING};
@@ -24,6 +26,7 @@ use super::calls::{EndedCall, Pending, authority};
 use super::stream_obstacles::{Obstacle, Shortage};
 use crate::engine::CallResult;
 use crate::filter::host::Host;
+use crate::time::{Instant, millis};
 
 /// Envoy's router sets this header if a circuit breaker has dropped the request
 /// (`Filter::onUpstreamAbort` in its `router.cc`).
@@ -35,21 +38,21 @@ const STREAMS_MAX: usize = 2;
 /// The lifetime of a gRPC stream to a server, limited so that load is rebalanced between servers.
 /// Envoy itself resets a stream when it drops the cached gRPC client, after 50 s
 /// (`grpc_async_client_manager_config.max_cached_entry_idle_duration`).
-const LIFETIME_US: u64 = 30_000_000;
+const LIFETIME: Duration = Duration::from_secs(30);
 
 /// A gRPC stream is pinged after this idle time. Envoy's health checks find an unresponsive server
 /// more slowly.
-const IDLE_US: u64 = 1_000_000;
+const IDLE: Duration = Duration::from_secs(1);
 
 /// The timeout for opening, closing or pinging a gRPC stream. No client request waits for these
 /// steps.
-const STEP_TIMEOUT_US: u64 = 5_000_000;
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long calls to the server use HTTP after a gRPC stream has failed.
-const PAUSE_US: u64 = 1_000_000;
+const PAUSE: Duration = Duration::from_secs(1);
 
-/// How often repeated failures of gRPC streams double the fallback to HTTP ([`PAUSE_US`]): up to
-/// about four minutes. A stream that lasts for [`LIFETIME_US`] resets the backoff.
+/// How often repeated failures of gRPC streams double the fallback to HTTP ([`PAUSE`]): up to
+/// about four minutes. A stream that lasts for [`LIFETIME`] resets the backoff.
 const DOUBLINGS_MAX: u32 = 8;
 
 /// The gRPC status for HTTP's 404 (`http-grpc-status-mapping.md` in the sources of gRPC).
@@ -61,8 +64,8 @@ pub(super) struct StateStreams {
     /// succeeded over HTTP.
     is_wanted: bool,
     /// No gRPC stream opens before this time.
-    paused_until_us: u64,
-    /// How often the next backoff doubles [`PAUSE_US`].
+    paused_until: Instant,
+    /// How often the next backoff doubles [`PAUSE`].
     doublings: u32,
     shortage: Shortage,
     is_draining: bool,
@@ -72,11 +75,11 @@ struct StateStream {
     token: u32,
     phase: Phase,
     /// When the gRPC stream's current step times out, or when an idle stream gets its next ping.
-    deadline_us: u64,
+    deadline: Instant,
     /// How far the worker's own delay has moved that deadline.
-    postponed_us: u64,
+    postponed: Duration,
     /// From this time on, the gRPC stream is not used for new calls to the server.
-    retires_at_us: u64,
+    retires_at: Instant,
     /// Whether a failure or the server's `GO_AWAY` has retired the stream, whatever its age.
     is_retired_early: bool,
     /// Whether the server has answered a ping on this gRPC stream. Some proxies break streams: they
@@ -99,7 +102,7 @@ impl StateStreams {
         Self {
             open: Vec::new(),
             is_wanted: false,
-            paused_until_us: 0,
+            paused_until: Instant::START,
             doublings: 0,
             shortage: Shortage::new(cluster),
             is_draining: false,
@@ -119,17 +122,17 @@ impl StateStreams {
             return false;
         }
 
-        let now_us = host.now_us();
+        let now = host.now();
         let free =
-            self.open.iter_mut().find(|stream| stream.is_free() && stream.accepts_calls(now_us));
+            self.open.iter_mut().find(|stream| stream.is_free() && stream.accepts_calls(now));
         let Some(stream) = free else { return false };
 
         // A call's message is one byte for its kind, and then the body that it would have over
         // HTTP.
         let is_sent = host.send_message(stream.token, &[&[kind], body].concat());
         if is_sent {
-            let timeout_us = u64::from(timeout_ms).saturating_mul(1_000);
-            stream.enter(Phase::Calling(pending), now_us, timeout_us);
+            let timeout = millis(timeout_ms);
+            stream.enter(Phase::Calling(pending), now, timeout);
         }
         is_sent
     }
@@ -171,7 +174,7 @@ impl StateStreams {
         &mut self,
         token: u32,
         message: &[u8],
-        now_us: u64,
+        now: Instant,
     ) -> Option<EndedCall> {
         let stream = self.open.iter_mut().find(|stream| stream.token == token)?;
         let (status, body) = split_reply(message);
@@ -185,9 +188,9 @@ impl StateStreams {
 
         if matches!(phase, Phase::Opening) {
             // The gRPC stream has just opened, so make its first ping due at the next tick.
-            stream.enter(Phase::Free, now_us, 0);
+            stream.enter(Phase::Free, now, Duration::ZERO);
         } else {
-            stream.enter(Phase::Free, now_us, IDLE_US);
+            stream.enter(Phase::Free, now, IDLE);
             if !stream.is_proven {
                 stream.is_proven = true;
                 // This gRPC stream is now usable, so drop any pending request to open another.
@@ -197,7 +200,7 @@ impl StateStreams {
 
         // A stream stays with one server, and this one has failed. Let Envoy pick another.
         if status != Some(200) {
-            self.pause(now_us, PAUSE_US);
+            self.pause(now, PAUSE);
         }
         phase.ended(as_http_reply(status, body.to_vec()))
     }
@@ -217,7 +220,7 @@ impl StateStreams {
         let stream = self.open.swap_remove(index);
 
         // A retired stream is expected to end. The end of any other is a failure.
-        if !stream.is_retired(host.now_us()) {
+        if !stream.is_retired(host.now()) {
             // The obstacle only chooses the text for the log.
             let obstacle = if stream.is_proven {
                 Obstacle::Cut
@@ -239,22 +242,22 @@ impl StateStreams {
         cluster: &str,
         authorization: Option<&str>,
     ) -> Vec<EndedCall> {
-        let now_us = host.now_us();
+        let now = host.now();
         // An idle stream also uses up a connection. If HTTP calls lack connections, give ours back.
-        let holds_connections = self.open.iter().any(|stream| !stream.is_retired(now_us));
+        let holds_connections = self.open.iter().any(|stream| !stream.is_retired(now));
         if holds_connections && self.shortage.detect(host) {
             self.back_off(host, Obstacle::Shortage);
         }
 
-        let timed_out = self.cancel_timed_out(host, now_us);
-        self.cancel_retired_unproven(host, now_us);
+        let timed_out = self.cancel_timed_out(host, now);
+        self.cancel_retired_unproven(host, now);
         if self.is_draining {
             self.drain(host);
         }
-        self.close_or_ping_free_streams(host, now_us);
+        self.close_or_ping_free_streams(host, now);
 
         let is_wanted = std::mem::take(&mut self.is_wanted);
-        if is_wanted && self.may_open(now_us) {
+        if is_wanted && self.may_open(now) {
             self.open_stream(host, cluster, authorization);
         }
 
@@ -262,28 +265,28 @@ impl StateStreams {
         timed_out.iter().filter_map(|stream| stream.phase.ended(without_reply(Some(504)))).collect()
     }
 
-    /// Gives the calls in flight `lost_us` more, because their replies may only wait for this worker
-    /// to read them. Each gets up to `max_us` in all, so that it can still try another server.
-    pub(super) fn postpone_calls(&mut self, lost_us: u64, max_us: u64) {
+    /// Gives the calls in flight `lost` more, because their replies may only wait for this worker
+    /// to read them. Each gets up to `max` in all, so that it can still try another server.
+    pub(super) fn postpone_calls(&mut self, lost: Duration, max: Duration) {
         for stream in self.open.iter_mut().filter(|stream| !stream.is_free()) {
-            let more_us = lost_us.min(max_us.saturating_sub(stream.postponed_us));
-            stream.postponed_us = stream.postponed_us.saturating_add(more_us);
-            stream.deadline_us = stream.deadline_us.saturating_add(more_us);
+            let more = lost.min(max.saturating_sub(stream.postponed));
+            stream.postponed = stream.postponed.saturating_add(more);
+            stream.deadline = stream.deadline.plus(more);
         }
     }
 
     /// Cancels the gRPC streams whose current step has timed out, and returns them.
-    fn cancel_timed_out(&mut self, host: &dyn Host, now_us: u64) -> Vec<StateStream> {
+    fn cancel_timed_out(&mut self, host: &dyn Host, now: Instant) -> Vec<StateStream> {
         let timed_out: Vec<_> = self
             .open
-            .extract_if(.., |stream| !stream.is_free() && now_us >= stream.deadline_us)
+            .extract_if(.., |stream| !stream.is_free() && now >= stream.deadline)
             .collect();
         for stream in &timed_out {
             host.cancel_stream(stream.token);
-            self.pause(now_us, PAUSE_US);
+            self.pause(now, PAUSE);
         }
 
-        if let Some(stream) = timed_out.iter().find(|stream| !stream.is_retired(now_us)) {
+        if let Some(stream) = timed_out.iter().find(|stream| !stream.is_retired(now)) {
             let obstacle = if stream.is_proven { Obstacle::Mute } else { Obstacle::Buffered };
             self.back_off(host, obstacle);
         }
@@ -292,42 +295,41 @@ impl StateStreams {
 
     /// Cancels the retired gRPC streams that never answered a ping, because a graceful close may
     /// get no answer either.
-    fn cancel_retired_unproven(&mut self, host: &dyn Host, now_us: u64) {
-        for stream in
-            self.open.extract_if(.., |stream| !stream.is_proven && stream.is_retired(now_us))
+    fn cancel_retired_unproven(&mut self, host: &dyn Host, now: Instant) {
+        for stream in self.open.extract_if(.., |stream| !stream.is_proven && stream.is_retired(now))
         {
             host.cancel_stream(stream.token);
         }
     }
 
     /// Closes the free gRPC streams that have retired, and pings those that have been idle.
-    fn close_or_ping_free_streams(&mut self, host: &dyn Host, now_us: u64) {
+    fn close_or_ping_free_streams(&mut self, host: &dyn Host, now: Instant) {
         for stream in self.open.iter_mut().filter(|stream| stream.is_free()) {
-            if stream.is_retired(now_us) {
+            if stream.is_retired(now) {
                 // A stream that has worked for its whole lifetime resets the backoff.
                 let has_lasted = !stream.is_retired_early;
                 if has_lasted {
                     self.doublings = 0;
                 }
                 host.close_stream(stream.token);
-                stream.enter(Phase::Closing, now_us, STEP_TIMEOUT_US);
-            } else if now_us >= stream.deadline_us {
+                stream.enter(Phase::Closing, now, STEP_TIMEOUT);
+            } else if now >= stream.deadline {
                 host.send_message(stream.token, &[PING]);
-                stream.enter(Phase::Pinging, now_us, STEP_TIMEOUT_US);
+                stream.enter(Phase::Pinging, now, STEP_TIMEOUT);
             }
         }
     }
 
-    fn may_open(&self, now_us: u64) -> bool {
+    fn may_open(&self, now: Instant) -> bool {
         !self.is_draining
-            && now_us >= self.paused_until_us
+            && now >= self.paused_until
             && self.open.len() < STREAMS_MAX
             && self.open.iter().all(|stream| stream.is_proven)
     }
 
     fn open_stream(&mut self, host: &dyn Host, cluster: &str, authorization: Option<&str>) {
-        let now_us = host.now_us();
-        if self.open.iter().all(|stream| stream.is_retired(now_us)) {
+        let now = host.now();
+        if self.open.iter().all(|stream| stream.is_retired(now)) {
             self.shortage.reset(host);
         }
 
@@ -337,10 +339,10 @@ impl StateStreams {
         self.open.push(StateStream {
             token,
             phase: Phase::Opening,
-            deadline_us: now_us.saturating_add(STEP_TIMEOUT_US),
-            retires_at_us: now_us.saturating_add(LIFETIME_US),
+            deadline: now.plus(STEP_TIMEOUT),
+            retires_at: now.plus(LIFETIME),
             is_retired_early: false,
-            postponed_us: 0,
+            postponed: Duration::ZERO,
             is_proven: false,
         });
     }
@@ -355,8 +357,8 @@ impl StateStreams {
     }
 
     /// Whether any gRPC stream to the server has opened, and still accepts new calls.
-    pub(super) fn is_in_use(&self, now_us: u64) -> bool {
-        self.open.iter().any(|stream| stream.accepts_calls(now_us))
+    pub(super) fn is_in_use(&self, now: Instant) -> bool {
+        self.open.iter().any(|stream| stream.accepts_calls(now))
     }
 
     /// Whether no gRPC stream to the server is open.
@@ -369,15 +371,15 @@ impl StateStreams {
     fn back_off(&mut self, host: &dyn Host, obstacle: Obstacle) {
         obstacle.log_once(host);
 
-        let pause_us = PAUSE_US.saturating_mul(2_u64.saturating_pow(self.doublings));
-        self.pause(host.now_us(), pause_us);
+        let pause = PAUSE.saturating_mul(2_u32.saturating_pow(self.doublings));
+        self.pause(host.now(), pause);
         self.doublings = self.doublings.saturating_add(1).min(DOUBLINGS_MAX);
     }
 
-    /// Stops using all gRPC streams, and opens none for `pause_us`. Calls use HTTP meanwhile, so
+    /// Stops using all gRPC streams, and opens none for `pause`. Calls use HTTP meanwhile, so
     /// Envoy picks a server for each call.
-    fn pause(&mut self, now_us: u64, pause_us: u64) {
-        self.paused_until_us = self.paused_until_us.max(now_us.saturating_add(pause_us));
+    fn pause(&mut self, now: Instant, pause: Duration) {
+        self.paused_until = self.paused_until.max(now.plus(pause));
         for stream in &mut self.open {
             stream.is_retired_early = true;
         }
@@ -389,18 +391,18 @@ impl StateStream {
         matches!(self.phase, Phase::Free)
     }
 
-    const fn is_retired(&self, now_us: u64) -> bool {
-        self.is_retired_early || now_us >= self.retires_at_us
+    fn is_retired(&self, now: Instant) -> bool {
+        self.is_retired_early || now >= self.retires_at
     }
 
-    const fn accepts_calls(&self, now_us: u64) -> bool {
-        self.is_proven && !self.is_retired(now_us)
+    fn accepts_calls(&self, now: Instant) -> bool {
+        self.is_proven && !self.is_retired(now)
     }
 
-    const fn enter(&mut self, phase: Phase, now_us: u64, limit_us: u64) {
+    const fn enter(&mut self, phase: Phase, now: Instant, limit: Duration) {
         self.phase = phase;
-        self.postponed_us = 0;
-        self.deadline_us = now_us.saturating_add(limit_us);
+        self.postponed = Duration::ZERO;
+        self.deadline = now.plus(limit);
     }
 }
 

@@ -2,6 +2,7 @@
 //! how it tells Envoy's other workers.
 
 use crate::filter::host::{Host, IdMap};
+use crate::time::{Instant, millis};
 
 /// Why calls to the server fall back from gRPC streams to HTTP.
 #[derive(Clone, Copy, Debug)]
@@ -60,24 +61,24 @@ pub(super) struct Shortage {
     seen_version: u32,
     /// The HTTP calls in flight that began while a gRPC stream was open, and when each counts as
     /// slow: after half of its timeout.
-    slow_at_us: IdMap<u64>,
+    slow_at: IdMap<Instant>,
 }
 
 impl Shortage {
     pub(super) fn new(cluster: &str) -> Self {
         let name = format!("latchkey-shortage-{cluster}");
-        Self { name, seen_version: 0, slow_at_us: IdMap::default() }
+        Self { name, seen_version: 0, slow_at: IdMap::default() }
     }
 
     /// Starts timing an HTTP call to the server. A slow call may be waiting for a connection held
     /// by a gRPC stream.
     pub(super) fn watch(&mut self, host: &dyn Host, token: u32, timeout_ms: u32) {
-        let half_timeout_us = u64::from(timeout_ms).saturating_mul(500);
-        self.slow_at_us.insert(token, host.now_us().saturating_add(half_timeout_us));
+        let half_timeout = millis(timeout_ms).checked_div(2).unwrap_or_default();
+        self.slow_at.insert(token, host.now().plus(half_timeout));
     }
 
     pub(super) fn unwatch(&mut self, token: u32) {
-        self.slow_at_us.remove(&token);
+        self.slow_at.remove(&token);
     }
 
     /// Tells all workers that Envoy has rejected an HTTP call to the server, by bumping a shared
@@ -90,10 +91,10 @@ impl Shortage {
     /// Whether Envoy has rejected any worker's HTTP call since the last check, or a call of this
     /// worker has become slow.
     pub(super) fn detect(&mut self, host: &dyn Host) -> bool {
-        let now_us = host.now_us();
-        let is_slow = self.slow_at_us.values().any(|slow_at_us| now_us >= *slow_at_us);
+        let now = host.now();
+        let is_slow = self.slow_at.values().any(|slow_at| now >= *slow_at);
         if is_slow {
-            self.slow_at_us.clear();
+            self.slow_at.clear();
         }
 
         let (_, version) = host.shared_data(&self.name);
@@ -106,7 +107,7 @@ impl Shortage {
     /// Forgets earlier HTTP calls that were slow or rejected by Envoy, so that the next gRPC stream
     /// is not blamed.
     pub(super) fn reset(&mut self, host: &dyn Host) {
-        self.slow_at_us.clear();
+        self.slow_at.clear();
         let (_, version) = host.shared_data(&self.name);
         self.seen_version = version;
     }

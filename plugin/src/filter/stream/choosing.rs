@@ -31,6 +31,7 @@ use crate::filter::observations::BodyCopy;
 use crate::filter::shared::Shared;
 use crate::filter::uploads::{Upload, UploadState};
 use crate::request::{self, Admission, BodySoFar, Decision, Headers, Undecided};
+use crate::time::Instant;
 
 /// A body below this size is searched again after each piece that arrives.
 const SHORT_BODY_BYTES: usize = 2048;
@@ -59,7 +60,7 @@ pub(super) struct Choosing {
     /// The size from which an upload's beginning is searched for the fields again.
     next_search_size: usize,
     /// When the upload was first parked.
-    began_us: Option<u64>,
+    began_at: Option<Instant>,
     /// If the upload has stalled: how much of it has gone to the service.
     forwarded: Option<usize>,
 }
@@ -133,7 +134,7 @@ impl Choosing {
 
     /// Moves the headers and the held bytes into an [`Upload`], which the root context can check
     /// until the stream's next callback.
-    fn park_upload(&mut self, now_us: u64) -> Upload {
+    fn park_upload(&mut self, now: Instant) -> Upload {
         let size = self.size();
         let bytes = match &mut self.body {
             Body::Held(bytes) => std::mem::take(bytes),
@@ -148,8 +149,8 @@ impl Choosing {
             bytes,
             size,
             rule: self.rule,
-            began_us: *self.began_us.get_or_insert(now_us),
-            last_piece_us: now_us,
+            began_at: *self.began_at.get_or_insert(now),
+            last_piece_at: now,
             headers: std::mem::take(&mut self.request.headers),
             length: self.request.length,
             may_pass: has_copy,
@@ -207,7 +208,7 @@ impl Stream {
             rule,
             body,
             next_search_size: 1,
-            began_us: None,
+            began_at: None,
             forwarded: None,
         });
 
@@ -437,7 +438,7 @@ impl Stream {
             if !shared.uploads.has_room(size, limits) {
                 return false;
             }
-            shared.uploads.put(self.id, choosing.park_upload(self.host.now_us()));
+            shared.uploads.put(self.id, choosing.park_upload(self.host.now()));
         } else if turn != Turn::Continue && size > SMALL_BYTES {
             if !shared.arriving.add(UNKNOWN_CLIENT, size, limits) {
                 return false;

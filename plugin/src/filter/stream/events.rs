@@ -73,7 +73,7 @@ impl Stream {
 
         let body_differs = self.host.property(&[access_log::BODY_DIFFERS]);
         if body_differs.is_some_and(|value| !value.is_empty()) {
-            shared.observations.push_differing_event(&shared.metrics, self.host.now_us(), report);
+            shared.observations.push_differing_event(&shared.metrics, self.host.now(), report);
             return;
         }
 
@@ -82,7 +82,7 @@ impl Stream {
             && rule.refuses_for_good(kind)
         {
             kind.outcome().clone_into(&mut report.rejected);
-            shared.observations.push_refused_event(&shared.metrics, self.host.now_us(), report);
+            shared.observations.push_refused_event(&shared.metrics, self.host.now(), report);
         }
     }
 }

@@ -56,7 +56,7 @@ impl Stream {
             };
             self.questions.push(match LoginCall::new(login, rule, cluster, &plan.headers) {
                 Some(call) => {
-                    shared.logins.ask(version, login, &call, call.digest(secret), host.now_us())
+                    shared.logins.ask(version, login, &call, call.digest(secret), host.now())
                 }
                 None => Question::refused(version, NoName::Unauthenticated),
             });

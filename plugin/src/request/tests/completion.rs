@@ -1,6 +1,8 @@
 //! What the filter computes once a request's body has arrived: the key's identity, the fingerprint,
 //! and what the upstream will get.
 
+use std::time::Duration;
+
 use super::*;
 
 /// The request's fingerprint, keyed with the first of the gateway's secrets.
@@ -123,7 +125,7 @@ fn a_claim_carries_the_gateway_the_client_the_key_and_the_rules_limits() {
     assert_eq!((rule, sent(guarded).1), (0, b"pay 1".to_vec()));
     assert_eq!(claim.execution, ExecutionId([7; 16]));
     assert_eq!(claim.gateway, "gateway-1");
-    assert_eq!((claim.terms.lease_us, claim.terms.attempts_max), (9_000_000, 3));
+    assert_eq!((claim.terms.lease, claim.terms.attempts_max), (Duration::from_secs(9), 3));
     let subject = claim.subject;
     let names = [subject.namespace, subject.rule, subject.client, subject.key];
     assert_eq!(names, ["test", "payments", "acme", "k1"]);

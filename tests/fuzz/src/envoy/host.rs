@@ -4,10 +4,13 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+use std::time::Duration;
 
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{BATCH_PATH, OBSERVATIONS_PATH, stream};
 use latchkey_plugin::filter::host::{Buffer, Host, Map, MetricType};
 use latchkey_plugin::responses::HttpResponse;
+use latchkey_plugin::time::Instant;
 
 use super::state_streams::{Next, StateStream};
 use super::stream::{Fate, Model, Pairs, Reply, header, pair};
@@ -491,12 +494,12 @@ impl Host for Envoy {
         !self.faults.get().random
     }
 
-    fn now_us(&self) -> u64 {
-        self.now_us.get()
+    fn now(&self) -> Instant {
+        Instant::START.plus(Duration::from_micros(self.now_us.get()))
     }
 
-    fn unix_us(&self) -> u64 {
-        self.now_us.get()
+    fn time_of_day(&self) -> StoreTime {
+        StoreTime(self.now_us.get())
     }
 
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {

@@ -38,7 +38,6 @@ const AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 /// An hour in µs, so that open keys stay in progress.
 const LEASE_US: u64 = 3_600_000_000;
-const DAY_US: u64 = 86_400_000_000;
 
 /// Creates new keys.
 pub struct Filler {
@@ -111,7 +110,7 @@ impl Filler {
                     fingerprint: Some(ticket.candidate.fingerprint),
                     kind,
                     status,
-                    retry_after_us: 0,
+                    retry_after: Duration::ZERO,
                     subject: ticket.subject,
                     timing: Timing::InTime,
                 };
@@ -256,9 +255,9 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 5,
-            lease_us: LEASE_US,
-            ttl_us: DAY_US,
-            held_ttl_us: DAY_US,
+            lease: Duration::from_micros(LEASE_US),
+            ttl: Duration::from_hours(24),
+            held_ttl: Duration::from_hours(24),
             strangers: None,
             derives_key: None,
             second_person: false,
@@ -269,7 +268,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         gateway: "bench".to_owned(),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,

@@ -9,12 +9,12 @@ mod reopening;
 
 use std::time::Duration;
 
-use latchkey_api::keys::retention::DAY_US;
 use latchkey_api::problem::Code;
 use latchkey_core::doubt::OtherKeys;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, Reply};
 use latchkey_core::record::{Fence, FinalKind, Outcome, Record, Sealed};
+use latchkey_core::time::DAY_S;
 use latchkey_core::transition::{self, Env};
 use tokio::time::{Instant, timeout_at};
 
@@ -86,7 +86,9 @@ pub(crate) async fn prepare_with(
             OperatorEvent::ForgetError { location: *location }
         }
         What::Forget { .. } => OperatorEvent::Forget,
-        What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
+        What::Keep { days } => {
+            OperatorEvent::Keep { duration: Duration::from_secs(u64::from(*days) * DAY_S) }
+        }
         What::Resolve { outcome, force, grounds } => {
             let kind = kind_of_resolution(&record, outcome, grounds)?;
             let cipher = response_cipher(admin, by.actor, key.identity, &record).await?;

@@ -12,7 +12,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use latchkey_api::keys::operations::{BULK_MAX, Operated, OperationOutcome};
 use latchkey_api::keys::rerun::{RerunResult, SkipReason};
 use latchkey_core::doubt::OtherKeys;
-use latchkey_core::record::REST_US;
+use latchkey_core::record::REST;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::Instant;
 
@@ -115,17 +115,17 @@ async fn delete_chunk(
     Ok(())
 }
 
-/// How long it takes until the youngest of these keys can be deleted, which is [`REST_US`] after
+/// How long it takes until the youngest of these keys can be deleted, which is [`REST`] after
 /// its last change. `None` if all can be deleted now.
 fn rest_left(admin: &Admin, verdicts: &[RerunVerdict]) -> Option<Duration> {
     let now = admin.driver.moment().now;
-    let mut left_us = 0;
+    let mut left = Duration::ZERO;
     for verdict in verdicts {
         if let RerunVerdict::Qualifies(key) = verdict {
-            left_us = left_us.max(REST_US.saturating_sub(now.since(key.stored_at)));
+            left = left.max(REST.saturating_sub(now.since(key.stored_at)));
         }
     }
-    (left_us > 0).then(|| Duration::from_micros(left_us) + CLOCK_MARGIN)
+    (!left.is_zero()).then(|| left + CLOCK_MARGIN)
 }
 
 async fn delete_keys(

@@ -112,8 +112,8 @@ impl Criteria {
             namespace: errors.namespace.clone(),
             rule: errors.rule.clone(),
             status: errors.status,
-            from: StoreTime(errors.from_us.unwrap_or(0)),
-            until: StoreTime(errors.until_us.unwrap_or(u64::MAX)),
+            from: errors.from_us.unwrap_or(StoreTime(0)),
+            until: errors.until_us.unwrap_or(StoreTime(u64::MAX)),
         };
         Ok(Self {
             selection,
@@ -316,7 +316,7 @@ pub(super) fn description(errors: &StoredErrors) -> String {
     parts.extend(errors.path.iter().map(|path| format!("path {path}")));
     parts.extend(errors.host.iter().map(|host| format!("host {host}")));
     parts.extend(errors.location.iter().map(|location| format!("Location {location}")));
-    parts.extend(errors.from_us.map(|at_us| format!("from {}", time_text::rfc3339(at_us))));
-    parts.extend(errors.until_us.map(|at_us| format!("until {}", time_text::rfc3339(at_us))));
+    parts.extend(errors.from_us.map(|at| format!("from {}", time_text::rfc3339(at))));
+    parts.extend(errors.until_us.map(|at| format!("until {}", time_text::rfc3339(at))));
     parts.join(", ")
 }

@@ -23,7 +23,7 @@ use latchkey_api::keys::stored_errors::{
 };
 use latchkey_api::problem::Code;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::time::HOUR_US;
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::stored_error::{can_qualify, needs_location};
 use latchkey_state::reports::replayed_errors::{GROUPS_MAX, Replays};
 use latchkey_state::reports::stored_errors::Tally;
@@ -41,7 +41,7 @@ use judge::{Criteria, OwnVerdicts, QualifiedKey, RerunVerdict, count_skipped};
 
 /// The overview shows this many errors, if their last replay is this recent.
 const RECENT_MAX: usize = 10;
-const RECENT_US: u64 = HOUR_US;
+const RECENT: Duration = Duration::from_hours(1);
 
 /// A preview ends after this many keys or this time, and says where the next one begins.
 const READ_MAX: usize = 20_000;
@@ -69,7 +69,7 @@ pub(crate) async fn list(
         admin.endpoint.stored_errors().read(&admin.driver),
     )?;
     let is_cut = replayed.len().max(stored.len()) >= GROUPS_MAX;
-    let since_us = recent_since_us(&admin);
+    let since = recent_since(&admin);
 
     let mut errors = Vec::new();
     for group in stored {
@@ -80,14 +80,14 @@ pub(crate) async fn list(
             None => none,
         };
         errors.push(ListedError {
-            error: shown(replays, total.last_at_us, since_us),
+            error: shown(replays, total.last_at_us, since),
             stored: Some(stored_count(total)),
             hours: group.hours().map(stored_count).collect(),
         });
     }
     // These errors were stored earlier, and retries still get them.
     for replays in replayed.into_iter().filter(has_replays_or_run) {
-        let error = shown(replays, 0, since_us);
+        let error = shown(replays, StoreTime(0), since);
         errors.push(ListedError { error, stored: None, hours: Vec::new() });
     }
 
@@ -100,12 +100,12 @@ pub(crate) async fn list(
 /// The errors that retries are still getting, and those with a current burst.
 pub(crate) async fn recent(admin: &Admin, scope: &Scope) -> ApiResult<Vec<ReplayedError>> {
     let replayed = admin.endpoint.replayed_errors().read(&admin.driver).await?;
-    let since_us = recent_since_us(admin);
+    let since = recent_since(admin);
 
     let mut errors = Vec::new();
     for replays in replayed.into_iter().filter(has_replays_or_run) {
-        let error = shown(replays, 0, since_us);
-        let is_current = error.rerun_at_us.is_none() && error.last_at_us >= since_us;
+        let error = shown(replays, StoreTime(0), since);
+        let is_current = error.rerun_at_us.is_none() && error.last_at_us >= since;
         if is_current && scope.has(&error.namespace) {
             errors.push(error);
         }
@@ -116,12 +116,14 @@ pub(crate) async fn recent(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Replay
     Ok(errors)
 }
 
-const fn stored_count(Tally { count, first_at_us, last_at_us }: Tally) -> StoredCount {
-    StoredCount { keys: count, first_at_us, last_at_us }
+const fn stored_count(
+    Tally { count, first_at_us: first_at, last_at_us: last_at }: Tally,
+) -> StoredCount {
+    StoredCount { keys: count, first_at_us: first_at, last_at_us: last_at }
 }
 
-fn recent_since_us(admin: &Admin) -> u64 {
-    admin.driver.moment().now.0.saturating_sub(RECENT_US)
+fn recent_since(admin: &Admin) -> StoreTime {
+    admin.driver.moment().now.minus(RECENT)
 }
 
 const fn has_replays_or_run(replays: &Replays) -> bool {
@@ -130,15 +132,15 @@ const fn has_replays_or_run(replays: &Replays) -> bool {
 
 /// Errors with a current burst come first.
 const fn rank(error: &ReplayedError) -> Reverse<(u64, u64, u64)> {
-    Reverse((error.run, error.replays, error.last_at_us))
+    Reverse((error.run, error.replays, error.last_at_us.0))
 }
 
-/// What operators see of one rule and status. `stored_at_us` is when that status was last stored,
+/// What operators see of one rule and status. `stored_at` is when that status was last stored,
 /// or 0 if that is not known.
-fn shown(replays: Replays, stored_at_us: u64, recent_since_us: u64) -> ReplayedError {
-    let last_at_us = replays.last_at_us.max(replays.run_at_us).max(stored_at_us);
+fn shown(replays: Replays, stored_at: StoreTime, recent_since: StoreTime) -> ReplayedError {
+    let last_at = replays.last_at_us.max(replays.run_at_us).max(stored_at);
     // A burst is open if it is recent, and no operator has let its keys run again since.
-    let is_run_open = replays.run_at_us > replays.rerun_at_us.max(recent_since_us);
+    let is_run_open = replays.run_at_us > replays.rerun_at_us.max(recent_since);
 
     ReplayedError {
         namespace: replays.namespace,
@@ -146,9 +148,9 @@ fn shown(replays: Replays, stored_at_us: u64, recent_since_us: u64) -> ReplayedE
         status: replays.status,
         replays: replays.count,
         run: if is_run_open { replays.run } else { 0 },
-        first_at_us: if replays.count == 0 { last_at_us } else { replays.first_at_us },
-        last_at_us,
-        rerun_at_us: (replays.rerun_at_us > last_at_us).then_some(replays.rerun_at_us),
+        first_at_us: if replays.count == 0 { last_at } else { replays.first_at_us },
+        last_at_us: last_at,
+        rerun_at_us: (replays.rerun_at_us > last_at).then_some(replays.rerun_at_us),
         can_rerun: can_qualify(replays.status),
         needs_location: needs_location(replays.status),
     }
@@ -211,9 +213,9 @@ pub(crate) async fn preview(
 }
 
 fn add_to_preview(preview: &mut RerunPreview, key: &QualifiedKey) {
-    let at_us = key.stored_at.0;
-    preview.first_at_us = Some(preview.first_at_us.unwrap_or(at_us).min(at_us));
-    preview.last_at_us = preview.last_at_us.max(Some(at_us));
+    let at = key.stored_at;
+    preview.first_at_us = Some(preview.first_at_us.unwrap_or(at).min(at));
+    preview.last_at_us = preview.last_at_us.max(Some(at));
 
     let Target { identity, seen, proposal } = key.target.clone();
     preview.keys.push(Selected { identity: identity.to_hex(), seen, proposal });

@@ -10,6 +10,8 @@ mod rules;
 mod shape;
 mod short;
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -89,7 +91,10 @@ fn a_minimal_configuration_gets_defaults() {
             other_realms: Vec::new(),
         }
     );
-    assert_eq!((rule.terms.lease_us, rule.terms.ttl_us), (15_000_000, 86_400_000_000));
+    assert_eq!(
+        (rule.terms.lease, rule.terms.ttl),
+        (Duration::from_secs(15), Duration::from_hours(24))
+    );
     assert_eq!((rule.key.length_max, rule.key.required), (255, true));
     assert_eq!(rule.key.headers, ["idempotency-key"]);
     assert_eq!((rule.key.syntax, rule.key.upstream), (KeySyntax::Lenient, UpstreamKey::Derived));

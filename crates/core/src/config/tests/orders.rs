@@ -1,5 +1,7 @@
 //! Tests `once_per`, and the settings that could pay an order twice or block it.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use crate::config::{Config, Part};
@@ -30,7 +32,10 @@ fn an_order_id_can_have_several_request_parts_and_orders_are_kept_30_days_by_def
     for (fields, days) in
         [(json!({}), 30), (json!({ "profile": "ucp" }), 30), (json!({ "ttl_s": 86_400 }), 1)]
     {
-        assert_eq!(read(&[fields]).unwrap().rules[0].terms.ttl_us, days * DAY_US);
+        assert_eq!(
+            read(&[fields]).unwrap().rules[0].terms.ttl,
+            Duration::from_micros(days * DAY_US)
+        );
     }
 }
 

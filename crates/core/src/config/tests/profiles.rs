@@ -22,7 +22,7 @@ fn every_rule_profile_and_webhook_source_has_valid_defaults() {
         let rule = rule(&json!({ "source": source })).unwrap();
         assert_eq!(rule.key.upstream, UpstreamKey::Client, "signed headers pass unchanged");
         assert_eq!(rule.fingerprints[0].body, BodyMode::Ignore);
-        assert!(rule.terms.held_ttl_us >= rule.terms.ttl_us);
+        assert!(rule.terms.held_ttl >= rule.terms.ttl);
     }
     assert!(rule(&json!({ "profile": "other" })).unwrap_err().starts_with("rules[0].profile: "));
 }

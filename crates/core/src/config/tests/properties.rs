@@ -1,5 +1,7 @@
 //! Any input is either accepted, or rejected with the path of the error.
 
+use std::time::Duration;
+
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -115,8 +117,8 @@ proptest! {
         config["state"]["timeout_ms"] = json!(timeout_ms);
         if let Ok(config) = read(&config) {
             let terms = config.rules[0].terms;
-            prop_assert!(terms.lease_us <= terms.ttl_us && terms.ttl_us <= terms.held_ttl_us);
-            prop_assert!(terms.lease_us >= u64::from(config.state.timeout_ms) * 6_000);
+            prop_assert!(terms.lease <= terms.ttl && terms.ttl <= terms.held_ttl);
+            prop_assert!(terms.lease >= Duration::from_micros(u64::from(config.state.timeout_ms) * 6_000));
         }
     }
 }

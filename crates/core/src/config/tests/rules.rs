@@ -1,5 +1,7 @@
 //! Tests how a rule's JSON is converted to the types that the filter works with.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -214,7 +216,7 @@ fn retry_budgets_apply_by_default_and_a_rule_can_change_or_disable_them() {
 
 #[test]
 fn a_lease_below_five_seconds_is_an_error() {
-    assert_eq!(rule("lease_ms", json!(5_000)).terms.lease_us, 5_000_000);
+    assert_eq!(rule("lease_ms", json!(5_000)).terms.lease, Duration::from_secs(5));
     assert!(changed("/rules/0/lease_ms", json!(4_999)).is_err());
 }
 
@@ -269,7 +271,10 @@ fn observe_mode_cannot_predict_the_outcome_after_a_timeout_hang_up_or_envoy_retr
             ..UpstreamResponse::default()
         };
         assert_eq!(
-            (cannot_tell(&response, duration_us, &detached), is_resent(&response)),
+            (
+                cannot_tell(&response, Duration::from_micros(duration_us), &detached),
+                is_resent(&response)
+            ),
             (expected, was_resent),
             "{status:?} {details}"
         );

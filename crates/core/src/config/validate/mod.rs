@@ -175,10 +175,10 @@ fn limits(field: &Field<'_>, raw: &raw::Limits) -> Limits {
 
 /// Checks that the lease, for which a gateway owns a key, outlasts several timeouts of its renewal.
 fn check_lease(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
-    let lease_ms = rule.terms.lease_us / 1_000;
+    let lease_ms = rule.terms.lease.as_millis();
     let least_ms = u64::from(state.timeout_ms) * LEASE_MIN_STATE_TIMEOUTS;
     // A timeout that is out of range already has its own error.
-    if lease_ms < least_ms && state.timeout_ms <= STATE_TIMEOUT_MAX_MS {
+    if lease_ms < least_ms.into() && state.timeout_ms <= STATE_TIMEOUT_MAX_MS {
         field.at("lease_ms").error(format!(
             "{lease_ms} ms is too short, because one timeout of the server would end the lease. \
              Use at least {least_ms} ms, six times state.timeout_ms"

@@ -7,6 +7,8 @@
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use crate::time::StoreTime;
 
 /// The range from which a `Retry-After` is picked, in whole seconds, both ends included.
@@ -66,11 +68,15 @@ impl Backoff {
     }
 }
 
-/// Reads an upstream's `Retry-After` (RFC 9110 §10.2.3), in µs. `None` if it is invalid.
+/// Reads an upstream's `Retry-After` (RFC 9110 §10.2.3). `None` if it is invalid.
 ///
 /// A time counts from the response's own `Date`, since clocks differ, or else from `now`.
 #[must_use]
-pub fn upstream_us(retry_after: &[u8], date: Option<&[u8]>, now: Option<StoreTime>) -> Option<u64> {
+pub fn requested_delay(
+    retry_after: &[u8],
+    date: Option<&[u8]>,
+    now: Option<StoreTime>,
+) -> Option<Duration> {
     let text = std::str::from_utf8(retry_after).ok()?.trim_ascii();
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
 
@@ -80,7 +86,7 @@ pub fn upstream_us(retry_after: &[u8], date: Option<&[u8]>, now: Option<StoreTim
         match text.parse().unwrap_or(u64::MAX) {
             seconds @ 1_000_000_000..10_000_000_000 => StoreTime(seconds * 1_000_000),
             ms @ 1_000_000_000_000..10_000_000_000_000 => StoreTime(ms * 1_000),
-            seconds => return Some(seconds.saturating_mul(1_000_000)),
+            seconds => return Some(Duration::from_secs(seconds)),
         }
     } else {
         http_date(retry_after)?

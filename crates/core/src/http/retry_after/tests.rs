@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::time::micros;
 
 #[test]
 fn the_retry_backoff_grows_with_the_attempts_up_to_its_cap() {
@@ -30,8 +31,8 @@ fn an_upstreams_retry_after_is_seconds_or_a_date() {
         ("", None, None),
     ];
     for (retry_after, date, expected) in cases {
-        let read = upstream_us(retry_after.as_bytes(), date.map(str::as_bytes), None);
-        assert_eq!(read, expected, "{retry_after}");
+        let read = requested_delay(retry_after.as_bytes(), date.map(str::as_bytes), None);
+        assert_eq!(read.map(micros), expected, "{retry_after}");
     }
 }
 
@@ -39,9 +40,14 @@ fn an_upstreams_retry_after_is_seconds_or_a_date() {
 fn an_absolute_retry_after_is_relative_to_the_date_header_or_else_the_stores_clock() {
     let now = Some(StoreTime(1_000_000_002_000_000));
     for time in ["1000000007", "1000000007000", "Sun, 09 Sep 2001 01:46:47 GMT"] {
-        let read = |date: Option<&str>| upstream_us(time.as_bytes(), date.map(str::as_bytes), now);
-        assert_eq!(read(Some("Sun, 09 Sep 2001 01:46:40 GMT")), Some(7_000_000), "{time}");
-        assert_eq!([read(None), read(Some("today"))], [Some(5_000_000); 2], "{time}");
+        let read =
+            |date: Option<&str>| requested_delay(time.as_bytes(), date.map(str::as_bytes), now);
+        assert_eq!(
+            read(Some("Sun, 09 Sep 2001 01:46:40 GMT")),
+            Some(Duration::from_secs(7)),
+            "{time}"
+        );
+        assert_eq!([read(None), read(Some("today"))], [Some(Duration::from_secs(5)); 2], "{time}");
     }
 }
 
@@ -59,7 +65,7 @@ proptest! {
         retry_after in proptest::collection::vec(any::<u8>(), 0..40),
         date in proptest::option::of(proptest::collection::vec(any::<u8>(), 0..40)),
     ) {
-        let _ = upstream_us(&retry_after, date.as_deref(), None);
+        let _ = requested_delay(&retry_after, date.as_deref(), None);
     }
 }
 

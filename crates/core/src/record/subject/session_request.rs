@@ -4,11 +4,13 @@
 //! it refuses the next request for a *cooldown*. Cookies are sent only as digests, which are keyed
 //! with the gateways' secrets.
 
+use std::time::Duration;
+
 /// What decides how a request affects the other requests of its session.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SessionRequest {
-    /// The rule's `cooldown_s`, in µs.
-    pub cooldown_us: u64,
+    /// The rule's `cooldown_s`.
+    pub cooldown: Duration,
     /// If many guests may send this session, as with `JWT null`: the keyed digests of all cookies,
     /// one for each secret. They tell the guests apart.
     pub guest: Vec<u64>,

@@ -6,6 +6,7 @@
 //! as `JWT null`, so such a session does not identify a customer.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -21,7 +22,6 @@ use crate::record::order::OrderDigest;
 use crate::record::session::SessionRequest;
 use crate::request::cookies;
 use crate::retention::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
-use crate::time::SECOND_US;
 
 /// The length from which a credential can be a secret. Shorter values count as a guest's, because
 /// no list could have all that pages send for guests, such as `JWT null`.
@@ -105,7 +105,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         };
 
         SessionRequest {
-            cooldown_us: u64::from(rule.cooldown_s) * SECOND_US,
+            cooldown: Duration::from_secs(rule.cooldown_s.into()),
             guest,
             stranger_keys_max: (keys_max != KEYS_MAX_DEFAULT).then_some(keys_max),
             names_success: rule.statuses.names_success(),

@@ -8,6 +8,8 @@
 //! `env.is_enabled` is always true in a server. Only tests turn a safeguard off, to show that it is
 //! needed.
 
+use std::time::Duration;
+
 use crate::budget::Budget;
 use crate::operation::{Claim, Claimed, Reply, Verdict};
 use crate::record::attempts::{Attempts, ClearedBy};
@@ -15,12 +17,10 @@ use crate::record::counter::{Counter, Counts};
 use crate::record::order::Try;
 use crate::record::{Fence, History, OnAmbiguous, Record, State, Terms, Trail};
 use crate::time::StoreTime;
-use crate::transition::{
-    Env, OtherKeysVerdict, Safeguard, Step, duplicates, lease_left_us, verdict,
-};
+use crate::transition::{Env, OtherKeysVerdict, Safeguard, Step, duplicates, lease_left, verdict};
 
-/// How long a client waits while another key with its label may be paying, in µs.
-const OTHER_KEY_PAUSE_US: u64 = 2_000_000;
+/// How long a client waits while another key with its label may be paying.
+const OTHER_KEY_PAUSE: Duration = Duration::from_secs(2);
 
 /// No retry budget has to grant a token.
 const NO_BUDGET: Budget = Budget { rule: None, client: None };
@@ -78,24 +78,23 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
 
 /// The owner has not got the reply to its claim, and claims again. No new attempt starts.
 pub(super) fn grant_again(mut record: Record, env: &Env) -> Step {
-    // The function `lease_left_us` extends the lease after an outage of the store, for competing
+    // The function `lease_left` extends the lease after an outage of the store, for competing
     // claims. The owner must go by the stored lease, which the record's method returns.
-    let mut own_lease_left_us = if env.is_enabled(Safeguard::OwnLeaseByRecord) {
-        record.lease_left_us(env.now)
+    let mut own_lease_left = if env.is_enabled(Safeguard::OwnLeaseByRecord) {
+        record.lease_left(env.now)
     } else {
-        lease_left_us(&record, env)
+        lease_left(&record, env)
     };
 
-    let restarts_lease = own_lease_left_us == 0;
+    let restarts_lease = own_lease_left == Duration::ZERO;
     if restarts_lease {
-        own_lease_left_us = record.terms.lease_us;
+        own_lease_left = record.terms.lease;
         if let State::InProgress { lease_until, .. } = &mut record.state {
-            *lease_until = env.now.plus(own_lease_left_us);
+            *lease_until = env.now.plus(own_lease_left);
         }
     }
 
-    let claimed =
-        Claimed { repeated: true, lease_left_us: own_lease_left_us, ..claimed(&record, env) };
+    let claimed = Claimed { repeated: true, lease_left: own_lease_left, ..claimed(&record, env) };
     let reply = Reply::Claimed(claimed);
     Step { record: Some(record), changed: restarts_lease, reply, counts: Counts::default() }
 }
@@ -126,7 +125,7 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
         return super::hold(record, held, env);
     }
     if other_keys == OtherKeysVerdict::Wait {
-        let wait = Verdict::RetryLater { after_us: OTHER_KEY_PAUSE_US };
+        let wait = Verdict::RetryLater { after: OTHER_KEY_PAUSE };
         return Step::unchanged(Some(record), Reply::NotClaimed(wait));
     }
 
@@ -208,7 +207,7 @@ fn change_owner(record: &mut Record, claim: &Claim, env: &Env) {
 /// The latest claim sets the lease, the retention and `keys_max`. The record's other settings stay
 /// as they are.
 fn take_latest_limits(record: &mut Record, claimed: &Terms) {
-    record.terms.lease_us = claimed.lease_us;
+    record.terms.lease = claimed.lease;
     // `strangers` are the limits for requests without authentication.
     if let Some(stored_limits) = &mut record.terms.strangers
         && let Some(claimed_limits) = claimed.strangers
@@ -218,9 +217,9 @@ fn take_latest_limits(record: &mut Record, claimed: &Terms) {
 
     // `hops` are the redirects that the client has followed with this key. A redirect can lead to
     // another rule, which must not shorten the retention of the redirect.
-    let retention_min_us = if record.hops().is_empty() { 0 } else { record.terms.ttl_us };
-    record.terms.ttl_us = claimed.ttl_us.max(retention_min_us);
-    record.terms.held_ttl_us = claimed.held_ttl_us.max(retention_min_us);
+    let retention_min = if record.hops().is_empty() { Duration::ZERO } else { record.terms.ttl };
+    record.terms.ttl = claimed.ttl.max(retention_min);
+    record.terms.held_ttl = claimed.held_ttl.max(retention_min);
 }
 
 /// The retry budgets that must grant a retry token for the next attempt.
@@ -251,7 +250,7 @@ fn budgets_for_retry(record: &Record, budget: Budget) -> Budget {
 }
 
 fn in_progress(terms: &Terms, env: &Env) -> State {
-    let lease_until = env.now.plus(terms.lease_us);
+    let lease_until = env.now.plus(terms.lease);
     State::InProgress { claimed_at: env.now, lease_until }
 }
 
@@ -265,7 +264,7 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
         earlier_may_have_acted: record.may_have_acted(),
         may_meet_open_call: record.attempts.iter().any(|attempt| attempt.may_be_open(env.now)),
         repeated: false,
-        lease_left_us: record.lease_left_us(env.now),
+        lease_left: record.lease_left(env.now),
         candidate: record.candidate.clone(),
         terms: record.terms,
     }

@@ -16,9 +16,11 @@ mod other_request;
 
 pub(super) use moved::claim_moved_key;
 
+use std::time::Duration;
+
 use attempt::LastAttempt;
 
-use super::{Env, Safeguard, Step, forgery, lease_left_us, verdict};
+use super::{Env, Safeguard, Step, forgery, lease_left, verdict};
 use crate::operation::{Claim, Reply, Verdict};
 use crate::record::counter::Counter;
 use crate::record::{Record, State, Strangers, Terms};
@@ -76,7 +78,9 @@ fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
         State::Completed { .. } => not_claimed(record, env),
 
         State::InProgress { .. } if is_latest_execution => attempt::grant_again(record, env),
-        State::InProgress { .. } if lease_left_us(&record, env) > 0 => not_claimed(record, env),
+        State::InProgress { .. } if lease_left(&record, env) > Duration::ZERO => {
+            not_claimed(record, env)
+        }
         // In the next three cases, the owner has lost its lease.
         State::InProgress { .. } if is_past_execution => spent(record),
         State::InProgress { .. } if record.holds_on_ambiguous() => {

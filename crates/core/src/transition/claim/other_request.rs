@@ -5,11 +5,13 @@
 //! of the settings. A different request usually gets `Mismatch`, but takes the key if the earlier
 //! request had no effect, was redirected to it, or may be a forged webhook.
 
+use std::time::Duration;
+
 use super::{decide, hold, not_claimed, tighten_terms};
 use crate::operation::{Claim, Detour, Reply, Verdict};
 use crate::record::{Record, State, Subject};
 use crate::transition::handover::hand_over;
-use crate::transition::{Env, Step, forgery, lease_left_us};
+use crate::transition::{Env, Step, forgery, lease_left};
 
 /// Decides a claim that reuses a key for a different request. The record changes only if that
 /// request gets the key and runs. The one exception: if a webhook finds that a possibly forged
@@ -57,7 +59,7 @@ fn replay_of_redirect(record: &Record, claim: &Claim) -> Option<Verdict> {
 /// is treated as a duplicate, not as a fingerprint mismatch.
 fn wait_behind_forgery(record: Record, env: &Env) -> Step {
     let is_in_progress = matches!(record.state, State::InProgress { .. });
-    let is_lease_lost = is_in_progress && lease_left_us(&record, env) == 0;
+    let is_lease_lost = is_in_progress && lease_left(&record, env) == Duration::ZERO;
     if is_lease_lost && record.holds_on_ambiguous() {
         return hold(record, State::Held { last_status: None, lost_lease: true }, env);
     }

@@ -6,6 +6,7 @@
 //! record from before them. An order has one *try* for each key that has tried to pay it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::attempt;
 use crate::budget::Budget;
@@ -296,7 +297,8 @@ impl Simulation {
                 }
                 Reply::NotClaimed(verdict) => {
                     if matches!(verdict, Verdict::InProgress { .. }) {
-                        let deadline = run.began_at.plus(u64::from(run.wait_ms) * 1_000);
+                        let deadline =
+                            run.began_at.plus(Duration::from_millis(u64::from(run.wait_ms)));
                         waiters.push(Waiter { deadline, index });
                     }
                     Prediction { answer: Some(Answer::of(&verdict)), cannot_tell: self.cannot_tell }
@@ -324,10 +326,9 @@ impl Simulation {
     /// Claims the simulated record for `run`.
     fn claim(&mut self, run: &ObservedRun, waited: bool) -> ClaimResult {
         let mut claim =
-            Claim { waited, age_us: self.env.now.since(run.began_at), ..run.claim.clone() };
+            Claim { waited, age: self.env.now.since(run.began_at), ..run.claim.clone() };
         // The gateway would have renewed its lease.
-        claim.terms.lease_us =
-            claim.terms.lease_us.saturating_add(run.ended_at.since(run.began_at));
+        claim.terms.lease = claim.terms.lease.saturating_add(run.ended_at.since(run.began_at));
 
         let reply = self.apply(FilterEvent::Claim(claim.clone()));
         let Reply::NeedsRetryToken(budget) = reply else {
@@ -358,13 +359,13 @@ impl Simulation {
         let is_still_running =
             run.may_mean_running && (earlier_may_have_succeeded || ticket.follows_unknown());
 
-        let (kind, retry_after_us) = match &run.result {
-            Ok(_) if is_still_running => (FailKind::SendAgain, 0),
+        let (kind, retry_after) = match &run.result {
+            Ok(_) if is_still_running => (FailKind::SendAgain, Duration::ZERO),
             Ok(outcome) => {
                 self.apply(FilterEvent::Complete { ticket, outcome: outcome.clone() });
                 return;
             }
-            Err(fail) => (fail.kind, fail.retry_after_us),
+            Err(fail) => (fail.kind, fail.retry_after),
         };
         self.apply(FilterEvent::Fail(Fail {
             execution: ticket.execution,
@@ -372,7 +373,7 @@ impl Simulation {
             fingerprint: Some(ticket.candidate.fingerprint),
             kind,
             status: run.status(),
-            retry_after_us,
+            retry_after,
             subject: ticket.subject,
             timing: Timing::InTime,
         }));

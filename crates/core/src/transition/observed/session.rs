@@ -10,14 +10,15 @@
 //! | `Allowed` | was a duplicate | run it |
 //! | `Blocked` | is no known duplicate | stopped it |
 
+use std::time::Duration;
+
 use super::{Answer, Finding, Forecast};
 use crate::http::problem::Kind;
 use crate::record::journal::{CannotTell, ObservedRun};
-use crate::time::SECOND_US;
 
 /// A second click cancels the browser's first request, and its own request arrives within this
 /// time.
-const SECOND_CLICK_US: u64 = 2 * SECOND_US;
+const SECOND_CLICK: Duration = Duration::from_secs(2);
 
 impl Forecast {
     /// Sets the finding for `run`, which has followed the `earlier` requests of its session.
@@ -61,8 +62,8 @@ impl Forecast {
 /// Whether `run` began before the `earlier` request had ended.
 fn overlaps(run: &ObservedRun, earlier: &ObservedRun) -> bool {
     // A request without a response may have been cancelled by a second click.
-    let margin_us = if earlier.status().is_none() { SECOND_CLICK_US } else { 0 };
-    run.began_at < earlier.ended_at.plus(margin_us)
+    let margin = if earlier.status().is_none() { SECOND_CLICK } else { Duration::ZERO };
+    run.began_at < earlier.ended_at.plus(margin)
 }
 
 fn is_same_request(run: &ObservedRun, earlier: &ObservedRun) -> bool {

@@ -18,6 +18,7 @@
 //! running, and surely has not paid.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use super::tries::Tries;
 use super::{Decided, stuck};
@@ -27,7 +28,7 @@ use crate::operation::{Claim, Reply, Verdict};
 use crate::record::counter::Counter;
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{Fence, Record, State};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 use crate::transition::{Env, Safeguard, Step, claim as key_claim, verdict};
 
 /// Backoff starts once more than this many keys have tried to pay an order.
@@ -35,7 +36,7 @@ const TRIES_WITHOUT_PAUSE: usize = 8;
 
 /// Quadratic backoff between an order's payments: this many µs times the square of the number of
 /// payments above `TRIES_WITHOUT_PAUSE`. 3 s after 20 payments, 3 minutes after 100.
-const PAUSE_UNIT_US: u64 = 20_000;
+const PAUSE_UNIT: Duration = Duration::from_millis(20);
 
 /// Decides `claim` by the table above. Its own key is decided as any key is, and then stopped if it
 /// would run while another key blocks the order.
@@ -65,9 +66,9 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
         if let Some(holder) = holder {
             return turn_away(tries, holder, claim, env);
         }
-        let after_us = next_try_at(tries).since(env.now);
-        if !is_current && after_us > 0 {
-            return Decided::not_claimed(Verdict::RetryLater { after_us });
+        let after = next_try_at(tries).since(env.now);
+        if !is_current && after > Duration::ZERO {
+            return Decided::not_claimed(Verdict::RetryLater { after });
         }
     }
 
@@ -170,18 +171,21 @@ fn as_claim_of<'c>(
     own_claim
 }
 
-/// The backoff after this many `tries` to pay one order, in µs.
-pub(in crate::transition) const fn pause_us(tries: usize) -> u64 {
+/// The backoff after this many `tries` to pay one order.
+pub(in crate::transition) const fn pause(tries: usize) -> Duration {
     let further = tries.saturating_sub(TRIES_WITHOUT_PAUSE) as u64;
-    further.saturating_pow(2).saturating_mul(PAUSE_UNIT_US)
+    Duration::from_micros(further.saturating_pow(2).saturating_mul(micros(PAUSE_UNIT)))
 }
 
 /// When the order's backoff ends, so that a key other than its current one may begin an attempt.
 fn next_try_at(tries: &Tries) -> StoreTime {
-    let pause_us = pause_us(tries.count());
+    let pause = pause(tries.count());
     // A fencing token is also the time of its claim.
-    let after_pause =
-        if pause_us > 0 { StoreTime(tries.latest_fence().0).plus(pause_us) } else { StoreTime(0) };
+    let after_pause = if pause > Duration::ZERO {
+        StoreTime(tries.latest_fence().0).plus(pause)
+    } else {
+        StoreTime(0)
+    };
 
     // A new key must not get around the service's `Retry-After`.
     match tries.get(tries.current()).map(|current| &current.state) {

@@ -28,7 +28,7 @@ use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{Record, State};
 #[cfg(test)]
-pub(super) use claim::pause_us;
+pub(super) use claim::pause;
 pub(super) use claim::{is_own, with_derived_key_of};
 use tries::Tries;
 pub(crate) use tries::rearrange;

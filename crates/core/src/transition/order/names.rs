@@ -48,8 +48,8 @@ pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<
         Some(Stored::Record(_)) => return None,
     };
 
-    let retention_us = claim.terms.ttl_us.max(claim.terms.held_ttl_us);
-    let until = names::reserve(found, identity, retention_us, now)?.until;
+    let retention = claim.terms.ttl.max(claim.terms.held_ttl);
+    let until = names::reserve(found, identity, retention, now)?.until;
     Some(Placeholder { until, kind })
 }
 

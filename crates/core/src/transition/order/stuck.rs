@@ -13,10 +13,12 @@
 //! a redirect. That request usually comes at once. So such an order is held only after it has
 //! turned another key away, and so is an order from observe mode.
 
+use std::time::Duration;
+
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{FinalKind, Record, State};
-use crate::transition::{Env, Step, lease_left_us};
+use crate::transition::{Env, Step, lease_left};
 
 /// Whether the request of the key in `tried` has taken effect, as its client learns it. Ignores
 /// that the order is held for an operator, if that blocks only the order's other keys.
@@ -63,7 +65,7 @@ pub(super) fn has_unclear_result(tried: &Record) -> bool {
 pub(super) fn needs_person_for_other_keys(holder: &Record, env: &Env) -> bool {
     match holder.state {
         State::Held { .. } => false,
-        State::InProgress { .. } => lease_left_us(holder, env) == 0,
+        State::InProgress { .. } => lease_left(holder, env) == Duration::ZERO,
         State::Retryable { .. } => holder.open_call_until(env.now).is_none(),
         State::Completed { .. } => true,
     }

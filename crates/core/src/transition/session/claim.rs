@@ -10,12 +10,14 @@
 //! requests that may have paid, and `answered` has its last responses. A fencing token (`fence`)
 //! identifies a request, and is also the time at which it began.
 
+use std::time::Duration;
+
 use super::{earlier, is_running};
 use crate::operation::{Claim, Reply, Verdict};
 use crate::record::attempts::Fate;
 use crate::record::session::{Answered, Ended};
 use crate::record::{Fence, Record, Sealed, State, Trail};
-use crate::time::{SECOND_US, StoreTime};
+use crate::time::{SECOND, StoreTime};
 use crate::transition::{Env, Step, claim as key_claim, verdict};
 
 /// How many guests of one session can have a cooldown or a lock. Further guests must come back
@@ -97,12 +99,12 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
         return Some(verdict(record, env));
     }
     if let Some(unseen) = of_same_customer.find(|earlier| earlier.locks_at(env.now)) {
-        let age_us = env.now.since(StoreTime(unseen.fence.0));
-        return Some(Verdict::InProgress { age_us, lease_left_us: 0 });
+        let age = env.now.since(StoreTime(unseen.fence.0));
+        return Some(Verdict::InProgress { age, lease_left: Duration::ZERO });
     }
 
     if ended.len() >= GUESTS_MAX {
-        return Some(Verdict::RetryLater { after_us: SECOND_US });
+        return Some(Verdict::RetryLater { after: SECOND });
     }
     None
 }
@@ -148,8 +150,8 @@ fn may_be_next_purchase(claim: &Claim, outcome: &Sealed, env: &Env) -> bool {
     came_later && Fate::of_result(outcome.kind).may_have_acted()
 }
 
-/// Whether the request of `claim` had reached its gateway before `ended_at`. `age_us` omits the
+/// Whether the request of `claim` had reached its gateway before `ended_at`. `age` omits the
 /// claim's network latency, so this can miss an overlap.
 fn has_overlapped(claim: &Claim, ended_at: StoreTime, env: &Env) -> bool {
-    env.now.since(ended_at) < claim.age_us
+    env.now.since(ended_at) < claim.age
 }

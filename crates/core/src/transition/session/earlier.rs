@@ -8,15 +8,17 @@
 //! A fencing token (`fence`) identifies a request. A gateway is *lost* if it has stopped renewing
 //! its *lease*, the time for which it owns the session.
 
+use std::time::Duration;
+
 use crate::record::attempts::Fate;
 use crate::record::session::{Answered, Ended, Unknown};
 use crate::record::{CompletedBy, ExecutionId, Fence, Record, State, Subject};
 use crate::time::StoreTime;
 use crate::transition::Env;
 
-/// How long a session keeps an earlier response, in µs. A waiting request polls at least once a
+/// How long a session keeps an earlier response. A waiting request polls at least once a
 /// second.
-const ANSWERED_US: u64 = 10_000_000;
+const ANSWERED: Duration = Duration::from_secs(10);
 
 /// How many earlier responses a session keeps. A double click whose response was dropped counts as
 /// another request.
@@ -43,7 +45,7 @@ impl Ended {
             guest: request.guest.clone(),
             set_cookies: request.set_cookies.clone(),
             cooldown_until: if subject.has_cooldown() {
-                at.plus(request.cooldown_us)
+                at.plus(request.cooldown)
             } else {
                 StoreTime(0)
             },
@@ -59,7 +61,8 @@ impl Ended {
         if record.subject.has_cooldown() {
             // Some clients retry each 409 "in progress", and would pay again once the lock ends. So
             // the cooldown, which refuses them, outlasts the lock.
-            ended.cooldown_until = ended.cooldown_until.max(locked_until.plus(1));
+            ended.cooldown_until =
+                ended.cooldown_until.max(locked_until.plus(Duration::from_micros(1)));
         }
         Self { unknown: Some(Unknown::new(&record.subject, Some(locked_until))), ..ended }
     }
@@ -78,7 +81,7 @@ pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
     match &record.state {
         State::InProgress { lease_until, .. } => {
             // After an outage of the store, the gateway has one lease to come back.
-            let lost_at = (*lease_until).max(env.resumed_at.plus(record.terms.lease_us));
+            let lost_at = (*lease_until).max(env.resumed_at.plus(record.terms.lease));
             let is_lost = env.now > lost_at || record.is_past_session(env.now);
             if let Some(at) = reported_at {
                 ended.push(Ended::unseen(record, at));
@@ -136,7 +139,7 @@ fn trim(ended: &mut Vec<Ended>, now: StoreTime) {
 /// Drops the responses that are too old to replay, and then the oldest until the rest fit the
 /// limits.
 pub(super) fn trim_responses(answered: &mut Vec<Answered>, now: StoreTime) {
-    answered.retain(|earlier| now.since(earlier.at) <= ANSWERED_US);
+    answered.retain(|earlier| now.since(earlier.at) <= ANSWERED);
     while answered.len() > ANSWERED_MAX || total_bytes(answered) > ANSWERED_BYTES_MAX {
         answered.remove(0);
     }

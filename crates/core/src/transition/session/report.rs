@@ -12,9 +12,11 @@
 //! also the time at which it began. `Reply::Gone` tells the gateway that the session does not wait
 //! for its report.
 
+use std::time::Duration;
+
 use super::{earlier, is_running};
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Unstored};
-use crate::record::attempts::{Fate, SERVICE_WORKS_US};
+use crate::record::attempts::{Fate, SERVICE_WORKS};
 use crate::record::counter::Counter;
 use crate::record::session::{Answered, Ended, Unknown};
 use crate::record::{CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, State, Subject};
@@ -117,16 +119,16 @@ fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
         return Step::unchanged(Some(record), Reply::Gone);
     }
 
-    // The lock ends five minutes (`SERVICE_WORKS_US`) after the lease, so the lease usually ends
+    // The lock ends five minutes (`SERVICE_WORKS`) after the lease, so the lease usually ends
     // now. If the gateway waits for a late answer for longer, say 7 minutes, the lease gets the
     // other 2.
-    let lease_us = match fail.timing {
-        Timing::TimedOut { listens_us } => listens_us.saturating_sub(SERVICE_WORKS_US),
-        Timing::InTime | Timing::HungUp => 0,
+    let lease = match fail.timing {
+        Timing::TimedOut { listens } => listens.saturating_sub(SERVICE_WORKS),
+        Timing::InTime | Timing::HungUp => Duration::ZERO,
         Timing::Late => return Step::unchanged(Some(record), Reply::Reported),
     };
     if let State::InProgress { lease_until, .. } = &mut record.state {
-        *lease_until = env.now.plus(lease_us);
+        *lease_until = env.now.plus(lease);
     }
 
     if record.ended().iter().all(|earlier| earlier.fence != record.fence) {

@@ -1,5 +1,7 @@
 //! Tests the warnings that an operator gets before deciding a stuck key, on records made by real transitions.
 
+use std::time::Duration;
+
 use super::fixture::{
     HOLD, REEXECUTE, SECOND, Store, completed, failure, held_by_lost_lease, live, lost, retryable,
 };
@@ -10,12 +12,12 @@ use crate::key::identity::Identity;
 use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
 use crate::operation::{Fail, FailKind, FilterEvent, Timing};
 use crate::record::FinalKind;
-use crate::record::attempts::SERVICE_WORKS_US;
-use crate::time::StoreTime;
+use crate::record::attempts::SERVICE_WORKS;
+use crate::time::{StoreTime, micros};
 
 const PAID: Decision = Decision::Resolve(FinalKind::Succeeded);
 const DECLINED: Decision = Decision::Resolve(FinalKind::Declined);
-const HOUR: u64 = 3_600 * SECOND;
+const HOUR: Duration = Duration::from_hours(1);
 
 const fn name(doubt: &Doubt) -> &'static str {
     match doubt {
@@ -101,7 +103,7 @@ fn held() -> Store {
 fn releasing_a_key_warns_for_five_minutes_that_the_service_may_still_be_working() {
     let stores = [
         held_after(Timing::HungUp, None),
-        held_after(Timing::TimedOut { listens_us: 0 }, None),
+        held_after(Timing::TimedOut { listens: Duration::ZERO }, None),
         held_after(Timing::InTime, None),
         held_after(Timing::InTime, Some(502)),
         held_after(Timing::InTime, Some(504)),
@@ -113,15 +115,15 @@ fn releasing_a_key_warns_for_five_minutes_that_the_service_may_still_be_working(
         assert_eq!(alone(&store, Decision::Release), ["still working"], "{store:?}");
         assert_eq!(alone(&store, DECLINED), ["still working"]);
         assert!(alone(&store, PAID).is_empty());
-        store.pass(SERVICE_WORKS_US);
+        store.pass(SERVICE_WORKS);
         assert!(alone(&store, Decision::Release).is_empty(), "{store:?}");
     }
 }
 
 #[test]
 fn a_release_warns_that_the_service_may_still_be_working_while_a_gateway_awaits_its_response() {
-    let mut store = held_after(Timing::TimedOut { listens_us: 2 * SERVICE_WORKS_US }, None);
-    store.pass(SERVICE_WORKS_US + SECOND);
+    let mut store = held_after(Timing::TimedOut { listens: 2 * SERVICE_WORKS }, None);
+    store.pass(SERVICE_WORKS + SECOND);
     assert_eq!(alone(&store, Decision::Release), ["still working"]);
 }
 
@@ -131,7 +133,7 @@ fn a_release_raises_no_warning_after_the_service_has_answered_500() {
 
     let (mut store, ticket) = live(HOLD);
     let fail = failure(&ticket, FailKind::Ambiguous);
-    let timing = Timing::TimedOut { listens_us: SERVICE_WORKS_US };
+    let timing = Timing::TimedOut { listens: SERVICE_WORKS };
     store.filter(FilterEvent::Fail(Fail { timing, ..fail.clone() }));
     store.filter(FilterEvent::Fail(Fail { timing: Timing::Late, status: Some(500), ..fail }));
     assert!(alone(&store, Decision::Release).is_empty());
@@ -170,7 +172,7 @@ fn an_earlier_instalment_warns_only_if_the_payment_providers_export_row_could_re
     let mut store = held();
     store.record.as_mut().unwrap().terms.label_repeats = true;
     let now = store.env.now.0;
-    let last_month = StoreTime(now - 720 * HOUR);
+    let last_month = StoreTime(now - micros(720 * HOUR));
     let others = only(OtherKey { at: last_month, ..sibling(&store, Standing::Succeeded) });
     assert!(against(&store, Decision::Release, None, &others).is_empty());
     let with_earlier_payment = Evidence { earlier_payments: 1, ..line_between(now, now) };
@@ -198,13 +200,16 @@ fn a_release_from_a_provider_export_warns_if_the_line_may_be_older_than_the_atte
     store.pass(HOUR);
     let table: [(Evidence, &[&str]); 7] = [
         (UNDATED, &["undated"]),
-        (line_between(began - SECOND, began - 1), &["too old"]),
-        (line_between(began - HOUR, began + HOUR), &["undated"]),
-        (line_between(began, began + SECOND), &[]),
-        (exported_at(began - SECOND), &["too old"]),
-        (exported_at(began + SECOND), &[]),
+        (line_between(began - micros(SECOND), began - 1), &["too old"]),
+        (line_between(began - micros(HOUR), began + micros(HOUR)), &["undated"]),
+        (line_between(began, began + micros(SECOND)), &[]),
+        (exported_at(began - micros(SECOND)), &["too old"]),
+        (exported_at(began + micros(SECOND)), &[]),
         (
-            Evidence { exported_at: Some(store.env.now), ..line_between(began - HOUR, began - 1) },
+            Evidence {
+                exported_at: Some(store.env.now),
+                ..line_between(began - micros(HOUR), began - 1)
+            },
             &["too old"],
         ),
     ];
@@ -250,7 +255,7 @@ fn a_provider_export_line_about_the_first_attempt_does_not_release_the_second() 
 #[test]
 fn a_payment_in_a_provider_export_does_not_resolve_a_key_that_was_created_later() {
     let store = held();
-    let yesterday = store.env.now.0 - 24 * HOUR;
+    let yesterday = store.env.now.0 - micros(24 * HOUR);
     for evidence in [line_between(yesterday, yesterday), exported_at(yesterday)] {
         assert_eq!(against(&store, PAID, Some(evidence), &OtherKeys::default()), ["too old"]);
     }

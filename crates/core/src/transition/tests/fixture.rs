@@ -1,5 +1,7 @@
 //! A store with one record, and short helpers for its operations.
 
+use std::time::Duration;
+
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint, PartDigests};
 use crate::operation::{
@@ -11,19 +13,18 @@ use crate::record::key_standing::Standing;
 use crate::record::order::OrderDigest;
 use crate::record::session::SessionRequest;
 use crate::record::{
-    ExecutionId, Fence, FinalKind, OnAmbiguous, REST_US, Record, Sealed, Subject, SubjectKind,
-    Terms,
+    ExecutionId, Fence, FinalKind, OnAmbiguous, REST, Record, Sealed, Subject, SubjectKind, Terms,
 };
 use crate::time::StoreTime;
 use crate::transition;
 use crate::transition::{Env, Step};
 
-pub(super) const SECOND: u64 = 1_000_000;
-pub(super) const LEASE: u64 = 15 * SECOND;
-pub(super) const TTL: u64 = 3_600 * SECOND;
-pub(super) const HELD_TTL: u64 = 24 * 3_600 * SECOND;
+pub(super) const SECOND: Duration = Duration::from_secs(1);
+pub(super) const LEASE: Duration = Duration::from_secs(15);
+pub(super) const TTL: Duration = Duration::from_hours(1);
+pub(super) const HELD_TTL: Duration = Duration::from_hours(24);
 /// The store's clock when a test begins: a moment in 2026.
-pub(super) const START: StoreTime = StoreTime(1_790_000_000 * SECOND);
+pub(super) const START: StoreTime = StoreTime::from_unix_s(1_790_000_000);
 
 pub(super) const REEXECUTE: OnAmbiguous = OnAmbiguous::Reexecute;
 pub(super) const ASK: OnAmbiguous = OnAmbiguous::Ask;
@@ -64,9 +65,9 @@ pub(super) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
     Terms {
         on_ambiguous,
         attempts_max: 5,
-        lease_us: LEASE,
-        ttl_us: TTL,
-        held_ttl_us: HELD_TTL,
+        lease: LEASE,
+        ttl: TTL,
+        held_ttl: HELD_TTL,
         strangers: None,
         derives_key: None,
         second_person: false,
@@ -110,7 +111,7 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
         gateway: format!("gateway-{number}"),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,
@@ -159,7 +160,7 @@ pub(super) fn failure(ticket: &Ticket, kind: FailKind) -> Fail {
         fingerprint: Some(ticket.candidate.fingerprint.clone()),
         kind,
         status: None,
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: subject(),
         timing: Timing::InTime,
     }
@@ -173,7 +174,7 @@ pub(super) fn unheard(number: u8) -> Fail {
         fingerprint: None,
         kind: FailKind::NeverSent,
         status: None,
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: subject(),
         timing: Timing::InTime,
     }
@@ -192,13 +193,13 @@ impl Store {
     }
 
     /// Advances the store's clock by `us` microseconds.
-    pub(super) fn pass(&mut self, us: u64) {
-        self.env.now = self.env.now.plus(us);
+    pub(super) fn pass(&mut self, duration: Duration) {
+        self.env.now = self.env.now.plus(duration);
     }
 
     /// The store is down for `us`, and then records when the outage ended.
-    pub(super) fn outage(&mut self, us: u64) {
-        self.pass(us);
+    pub(super) fn outage(&mut self, duration: Duration) {
+        self.pass(duration);
         self.env.resumed_at = self.env.now;
     }
 
@@ -208,7 +209,7 @@ impl Store {
     }
 
     pub(super) fn apply(&mut self, event: &Event) -> Reply {
-        self.pass(1);
+        self.pass(Duration::from_micros(1));
         let before = self.record.clone();
         let Step { record, changed, reply, counts } =
             transition::apply(self.record.take(), event, &self.env);
@@ -331,7 +332,7 @@ impl Store {
 
     /// An operator waits until the record is old enough to be deleted, and deletes it.
     pub(super) fn forget(&mut self) -> OperatorReply {
-        self.pass(REST_US);
+        self.pass(REST);
         self.operator(self.seen(), OperatorEvent::Forget)
     }
 

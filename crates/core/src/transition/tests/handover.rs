@@ -1,5 +1,7 @@
 //! When a different request may take over a used key, and when it must not.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::budget::{Budget, Limits};
 use crate::key::identity::Identity;
@@ -128,7 +130,7 @@ fn a_key_that_may_have_had_an_effect_rejects_other_requests_despite_releases_and
 fn a_request_that_takes_over_a_key_obeys_retry_limits_and_keeps_the_upstream_key() {
     let mut store = Store::new();
     let fail = failure(&run(&mut store, of(1, 1)), FailKind::NotDone);
-    store.filter(FilterEvent::Fail(Fail { retry_after_us: SECOND, ..fail }));
+    store.filter(FilterEvent::Fail(Fail { retry_after: SECOND, ..fail }));
     let before = store.record.clone();
     assert!(matches!(store.claim(of(2, 2)), Reply::NotClaimed(Verdict::RetryLater { .. })));
     store.pass(SECOND);
@@ -171,7 +173,7 @@ fn a_request_that_was_answered_with_a_redirect_never_runs_again() {
     let stored = redirect(&mut store, &first, 2);
     assert_eq!(store.claim(of(9, 3)), MISMATCH);
     let mut brief = of(2, 2);
-    brief.terms.ttl_us = 1;
+    brief.terms.ttl = Duration::from_micros(1);
     reject(&mut store, brief, 400);
     store.pass(TTL / 2);
     assert_eq!(store.claim(of(9, 3)), MISMATCH, "the redirect may have followed the work");
@@ -284,7 +286,7 @@ fn a_webhook_waits_for_a_running_forgery_and_needs_an_operator_only_after_the_le
     let mut store = Store::new();
     run(&mut store, delivery(1));
     assert!(matches!(store.claim(delivery(2)), Reply::NotClaimed(Verdict::InProgress { .. })));
-    store.pass(LEASE + 1);
+    store.pass(LEASE + Duration::from_micros(1));
     assert!(matches!(store.claim(delivery(2)), Reply::NotClaimed(Verdict::Held { .. })));
 }
 

@@ -1,6 +1,8 @@
 //! Keys that share a label: the index of keys by label, a key that runs again after it was held for an
 //! operator, and second payments of the order.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::key::identity::Identity;
 use crate::label::Standing::{self, Declined, Running, Succeeded, Unknown, WaitsForRetry};
@@ -9,24 +11,24 @@ use crate::label::second_success::second_successes;
 use crate::label::{KEYS_MAX, LabelGroup, LabelHistory, LabelledKey};
 use crate::operation::{Fail, FailKind, FilterEvent, OperatorEvent, Reply, Verdict};
 use crate::record::{FinalKind, Sealed};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 use crate::transition::OtherKeysVerdict::{Hold, Run, Wait};
 use crate::transition::duplicates::Finding;
 
 /// An entry in the index of keys by label. Its key ran, and reached the payment state `standing` at
 /// `number` seconds after the test's start.
 fn note(number: u8, standing: Standing) -> LabelledKey {
-    let at_us = START.0 + u64::from(number) * SECOND;
+    let at_us = START.plus(u32::from(number) * SECOND).0;
     LabelledKey {
         identity: Identity([number; 32]).to_hex(),
         client: subject().client,
         client_aliases: Vec::new(),
         rule: subject().rule,
         standing,
-        at_us,
+        at_us: StoreTime(at_us),
         fence: at_us,
         revision: 1,
-        until_us: at_us + TTL,
+        until_us: StoreTime(at_us + micros(TTL)),
         may_be_dropped: false,
         is_order: false,
         request: String::new(),
@@ -69,7 +71,7 @@ fn a_released_key_runs_again_only_if_no_other_key_of_its_order_may_have_paid() {
 #[test]
 fn a_released_key_is_blocked_by_another_keys_newly_known_payment_even_if_a_third_key_runs() {
     let running = LabelPeer { note: note(15, Running), is_open: true };
-    let paid_late = LabelledKey { at_us: START.0 + 20 * SECOND, ..note(5, Succeeded) };
+    let paid_late = LabelledKey { at_us: START.plus(20 * SECOND), ..note(5, Succeeded) };
     let others = [running, LabelPeer { note: paid_late, is_open: false }];
     assert_eq!(recheck::verdict(released(true).the_record(), Some(&others)), Hold);
 }
@@ -149,9 +151,9 @@ fn a_second_payment_is_reported_identically_if_found_by_order_label_or_by_asking
     asked.operator(asked.seen(), done);
     let keys =
         [(note(1, Succeeded), asked.record.as_ref()), (note(2, Succeeded), paid.record.as_ref())];
-    let found = second_successes("payments", &keys, START.plus(60_000_000));
+    let found = second_successes("payments", &keys, START.plus(Duration::from_mins(1)));
     let found = Vec::from_iter(found.iter().map(|second| (second.identity, second.finding)));
-    let by_done = Finding::of_second_payment(ticket.fence, START.plus(1_000_000));
+    let by_done = Finding::of_second_payment(ticket.fence, START.plus(Duration::from_secs(1)));
     assert_eq!(found, [(Identity([1; 32]), by_done)]);
 }
 
@@ -209,7 +211,7 @@ fn other_clients_that_fill_an_order_labels_index_do_not_hide_a_clients_keys() {
 #[test]
 fn an_orders_key_index_is_incomplete_until_the_keys_that_an_older_server_omitted_expire() {
     let until = START.plus(TTL);
-    let mut shared = LabelHistory { overflows_until_us: Some(until.0), ..LabelHistory::default() };
+    let mut shared = LabelHistory { overflows_until_us: Some(until), ..LabelHistory::default() };
     let lacks_own_keys = |shared: &LabelHistory, now: StoreTime| {
         LabelGroup::new(shared.clone(), &LabelHistory::default(), now).lacks_own_keys
     };

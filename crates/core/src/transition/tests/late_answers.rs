@@ -1,19 +1,21 @@
 //! What a response that the service sends after the timeout (a late answer) does to a key.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::operation::{
     Event, Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Timing, Verdict,
 };
 use crate::record::attempts::{Attempt, Call, ClearedBy};
 use crate::record::{FinalKind, OnAmbiguous, Redirect, Sealed, State};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 use crate::transition::{apply, standing_after};
 use crate::wire::{decode_record, encode_record};
 
-const LISTENS: u64 = 300 * SECOND;
+const LISTENS: Duration = Duration::from_secs(300);
 
 fn time_out(store: &mut Store, ticket: &Ticket) -> Reply {
-    let timing = Timing::TimedOut { listens_us: LISTENS };
+    let timing = Timing::TimedOut { listens: LISTENS };
     store.filter(FilterEvent::Fail(Fail { timing, ..failure(ticket, FailKind::Ambiguous) }))
 }
 
@@ -35,13 +37,13 @@ fn late_failure(store: &mut Store, ticket: &Ticket, kind: FailKind, status: Opti
 
 fn listens_for(store: &Store) -> Option<u64> {
     let now = store.env.now;
-    store.the_record().listening_at(now).map(|until| until.since(now))
+    store.the_record().listening_at(now).map(|until| until.since(now)).map(micros)
 }
 
 #[test]
 fn a_record_stores_until_when_the_gateway_waits_for_the_response_to_a_timed_out_call() {
     let (mut store, ticket) = timed_out(HOLD);
-    assert_eq!((store.state(), listens_for(&store)), ("held", Some(LISTENS)));
+    assert_eq!((store.state(), listens_for(&store)), ("held", Some(micros(LISTENS))));
     let record = store.the_record().clone();
     assert_eq!(decode_record(&encode_record(record.clone())), Ok(record));
     assert_eq!(time_out(&mut store, &ticket), Reply::Reported);
@@ -54,7 +56,7 @@ fn a_record_stores_until_when_the_gateway_waits_for_the_response_to_a_timed_out_
 fn a_gateway_that_had_lost_its_lease_also_waits_for_a_late_answer() {
     let (mut store, ticket) = held_by_lost_lease();
     assert_eq!(time_out(&mut store, &ticket), Reply::Reported);
-    assert_eq!((store.state(), listens_for(&store)), ("held", Some(LISTENS)));
+    assert_eq!((store.state(), listens_for(&store)), ("held", Some(micros(LISTENS))));
 }
 
 #[test]
@@ -228,7 +230,7 @@ fn a_replaced_attempt_that_reports_no_effect_stops_counting_towards_the_attempt_
 #[test]
 fn the_wait_for_a_timed_out_call_ends_on_a_500_or_when_the_service_reports_no_effect() {
     let (mut store, ticket) = live(HOLD);
-    store.unknown(&ticket, Timing::TimedOut { listens_us: 60 * SECOND }, None);
+    store.unknown(&ticket, Timing::TimedOut { listens: 60 * SECOND }, None);
     let attempt = |store: &Store| store.the_record().attempts.get(ticket.fence).copied().unwrap();
     assert!(attempt(&store).listens_until().is_some());
     let closed = Attempt { cleared_by: Some(ClearedBy::Service), ..attempt(&store) };
@@ -267,7 +269,7 @@ fn a_retry_of_a_held_key_is_in_progress_for_as_long_as_a_gateway_listens() {
 
 #[test]
 fn the_reply_to_a_timeout_says_that_retries_wait_only_for_an_open_call_of_an_unreleased_key() {
-    let open = Timing::TimedOut { listens_us: LISTENS };
+    let open = Timing::TimedOut { listens: LISTENS };
     for (timing, is_released, retries_wait) in
         [(open, false, true), (open, true, false), (Timing::HungUp, false, false)]
     {

@@ -1,5 +1,7 @@
 //! Records that a server up to 0.4.0 has written. They have no list of attempts.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::doubt::{Case, Decision, Doubt, OtherKeys, doubts};
 use crate::label::Standing::{self, Declined, Succeeded, Unknown, WaitsForRetry};
@@ -8,7 +10,7 @@ use crate::record::OnAmbiguous;
 use crate::record::placeholder::{Placeholder, PlaceholderKind};
 use crate::wire::{Message, WireError, decode_record, encode_record, record_v1};
 
-const TIMED_OUT: Timing = Timing::TimedOut { listens_us: 60 * SECOND };
+const TIMED_OUT: Timing = Timing::TimedOut { listens: Duration::from_mins(1) };
 
 /// A copy of `store` as such a server has left it.
 fn rewritten(store: &Store) -> Store {

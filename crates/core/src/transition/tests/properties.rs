@@ -1,5 +1,7 @@
 //! Random sequences of operations on a few keys, and the invariants that hold after every step.
 
+use std::time::Duration;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -9,7 +11,7 @@ use crate::operation::{
 };
 use crate::record::counter::Counts;
 use crate::record::{Fence, OnAmbiguous, Record, State};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 use crate::transition::{self, verdict};
 
 const KEYS: usize = 2;
@@ -42,10 +44,10 @@ struct Key {
 
 fn durations() -> impl Strategy<Value = u64> {
     prop_oneof![
-        4 => 0..SECOND,
-        4 => LEASE / 2..LEASE * 2,
-        1 => TTL / 2..TTL * 2,
-        1 => HELD_TTL..HELD_TTL * 2,
+        4 => 0..micros(SECOND),
+        4 => micros(LEASE / 2)..micros(LEASE * 2),
+        1 => micros(TTL / 2)..micros(TTL * 2),
+        1 => micros(HELD_TTL)..micros(HELD_TTL * 2),
     ]
 }
 
@@ -61,7 +63,7 @@ fn steps() -> impl Strategy<Value = Step> {
         Just(OperatorEvent::Close),
         Just(OperatorEvent::StopAsking),
     ];
-    let wait = prop_oneof![Just(0), 0..10 * SECOND];
+    let wait = prop_oneof![Just(0), 0..micros(10 * SECOND)];
     prop_oneof![
         4 => durations().prop_map(Step::Pass),
         1 => durations().prop_map(Step::Outage),
@@ -110,7 +112,13 @@ impl Key {
             }
             Step::Fail(by, kind, retry_after_us) => {
                 let fail = failure(&ticket(by)?, *kind);
-                (*by, FilterEvent::Fail(Fail { retry_after_us: *retry_after_us, ..fail }))
+                (
+                    *by,
+                    FilterEvent::Fail(Fail {
+                        retry_after: Duration::from_micros(*retry_after_us),
+                        ..fail
+                    }),
+                )
             }
             Step::Unheard(by) => (*by, FilterEvent::Fail(unheard(*by))),
             Step::Operate(event) | Step::Follow(event) => {
@@ -122,8 +130,8 @@ impl Key {
 
     fn take(&mut self, step: &Step) {
         match step {
-            Step::Pass(us) => self.store.pass(*us),
-            Step::Outage(us) => self.store.outage(*us),
+            Step::Pass(us) => self.store.pass(Duration::from_micros(*us)),
+            Step::Outage(us) => self.store.outage(Duration::from_micros(*us)),
             Step::Look | Step::Follow(_) => {
                 self.seen = self.store.record.is_some().then(|| self.store.seen())
             }

@@ -1,6 +1,8 @@
 //! Rules that ask the service whether a request took effect: the operations *Close* and *Stop asking*,
 //! when a server asks, and what retries get meanwhile.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::budget::{Budget, Limits};
 use crate::doubt::{
@@ -11,7 +13,7 @@ use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Timing,
     Verdict,
 };
-use crate::questions::{PATIENCE_US, Reason, UnknownOutcome, pause_us};
+use crate::questions::{PATIENCE, Reason, UnknownOutcome, pause};
 use crate::record::placeholder::{Placeholder, PlaceholderKind};
 use crate::record::{FinalKind, Sealed, Strangers};
 use crate::retention::strangers::Leftover;
@@ -21,7 +23,7 @@ use crate::wire::{
     OperationResult, decode_record, decode_result, encode_record, encode_reply, state_v1,
 };
 
-const LISTENS: u64 = 300 * SECOND;
+const LISTENS: Duration = Duration::from_secs(300);
 const ASKING: Reply =
     Reply::NotClaimed(Verdict::Asking { last_status: None, has_open_call: false });
 const HELD: Reply = Reply::NotClaimed(Verdict::Held { last_status: None });
@@ -38,7 +40,7 @@ fn asking() -> (Store, Ticket) {
 }
 
 fn listening() -> (Store, Ticket) {
-    failed(None, Timing::TimedOut { listens_us: LISTENS })
+    failed(None, Timing::TimedOut { listens: LISTENS })
 }
 
 fn closed() -> (Store, Ticket) {
@@ -98,7 +100,8 @@ fn attempts_that_the_service_says_had_no_effect_increase_the_backoff_but_never_r
         store.close();
         assert_eq!(store.the_record().closed, u32::from(number));
         if pause_s > 0 {
-            let too_early = Verdict::RetryLater { after_us: pause_s * SECOND - 1 };
+            let too_early =
+                Verdict::RetryLater { after: pause_s * SECOND - Duration::from_micros(1) };
             assert_eq!(store.claim(claim(99, ASK)), Reply::NotClaimed(too_early));
         }
         store.pass(pause_s * SECOND);
@@ -124,7 +127,10 @@ fn only_one_waiting_retry_runs_after_the_service_reports_no_effect_even_if_that_
     let (mut store, _) = closed();
     let second = ticket(2, &granted(store.claim(waiting(2))));
     store.fail(&second, FailKind::NeverSent);
-    assert_eq!(store.claim(waiting(3)), Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }));
+    assert_eq!(
+        store.claim(waiting(3)),
+        Reply::NotClaimed(Verdict::RetryLater { after: Duration::ZERO })
+    );
 }
 
 #[test]
@@ -242,7 +248,7 @@ fn the_stop_asking_event_changes_nothing_if_the_keys_rule_never_asks_the_service
 #[test]
 fn retries_are_told_to_come_back_for_a_limited_time_even_if_no_server_asks_the_service() {
     let (mut store, _) = asking();
-    store.pass(PATIENCE_US - SECOND);
+    store.pass(PATIENCE - SECOND);
     assert_eq!(store.claim(claim(2, ASK)), ASKING);
     store.pass(SECOND);
     assert_eq!(store.claim(claim(3, ASK)), HELD);
@@ -300,10 +306,11 @@ fn the_service_is_not_asked_while_a_gateway_waits_for_a_late_answer() {
     let (outcome, hangs_up_at) = (unknown(&store).unwrap(), store.env.now.plus(LISTENS));
     assert!(!outcome.may_ask(StoreTime(hangs_up_at.0 - 1)));
     assert!(outcome.may_ask(hangs_up_at));
-    let (in_time, overdue) = (hangs_up_at.plus(PATIENCE_US - 1), hangs_up_at.plus(PATIENCE_US));
+    let (in_time, overdue) =
+        (hangs_up_at.plus(PATIENCE - Duration::from_micros(1)), hangs_up_at.plus(PATIENCE));
     assert!(!outcome.is_overdue(in_time) && outcome.is_overdue(overdue));
-    assert_eq!(outcome.pause_after_question_us(90, in_time), 20 * SECOND);
-    assert_eq!(outcome.pause_after_question_us(90, overdue), 60 * SECOND);
+    assert_eq!(outcome.pause_after_question(90, in_time), 20 * SECOND);
+    assert_eq!(outcome.pause_after_question(90, overdue), 60 * SECOND);
 }
 
 #[test]
@@ -316,7 +323,7 @@ fn a_store_outage_is_no_reason_to_ask_the_service_about_a_running_key_or_to_free
 
 #[test]
 fn the_backoff_for_asking_the_service_about_an_outcome_doubles_up_to_twenty_seconds() {
-    let pauses = [0, 1, 2, 3, 5, 6, u32::MAX].map(|count| pause_us(count) / SECOND);
+    let pauses = [0, 1, 2, 3, 5, 6, u32::MAX].map(|count| pause(count).as_secs());
     assert_eq!(pauses, [1, 1, 2, 4, 16, 20, 20]);
 }
 

@@ -1,12 +1,14 @@
 //! How records expire, and how lost ones are restored.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::operation::{
     Claim, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Verdict,
 };
 use crate::record::State;
 use crate::retention::Waiting;
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 
 #[test]
 fn retention_runs_from_the_last_state_change_and_an_expired_key_counts_as_new() {
@@ -24,7 +26,7 @@ fn retention_runs_from_the_last_state_change_and_an_expired_key_counts_as_new() 
         store.env.now.0 = end.0 - 1;
         let still = store.claim(claim(9, HOLD));
         assert!(!matches!(&still, Reply::Claimed(claimed) if claimed.attempt == 1), "{still:?}");
-        store.env.now.0 = end.0 + 2 * HELD_TTL;
+        store.env.now.0 = end.0 + micros(2 * HELD_TTL);
         assert_eq!(granted(store.claim(claim(8, HOLD))).attempt, 1, "as if it was never seen");
         assert_eq!(store.counts.expired_unresolved, expired_unresolved);
     }
@@ -44,7 +46,7 @@ fn a_record_is_there_up_to_the_last_microsecond_of_its_retention() {
 fn any_operation_on_an_expired_unresolved_record_deletes_it_and_counts_the_expiry() {
     let (mut store, first) = held();
     let seen = store.seen();
-    store.pass(HELD_TTL + 1);
+    store.pass(HELD_TTL + Duration::from_micros(1));
     let mut other = store.clone();
     let release = release(false);
     assert_eq!(store.operator(seen, release), OperatorReply::NotFound);
@@ -81,12 +83,12 @@ fn out_of_attempts() -> (Store, Ticket) {
     (store, only)
 }
 
-fn retention_us(store: &Store) -> u64 {
+fn retention(store: &Store) -> Duration {
     store.the_record().expires_at().since(store.the_record().changed_at)
 }
 
-fn keep(store: &mut Store, for_us: u64) -> OperatorReply {
-    store.operator(store.seen(), OperatorEvent::Keep { for_us })
+fn keep(store: &mut Store, duration: Duration) -> OperatorReply {
+    store.operator(store.seen(), OperatorEvent::Keep { duration })
 }
 
 #[test]
@@ -95,7 +97,7 @@ fn a_resolved_key_is_retained_as_long_as_one_held_for_an_operator() {
     released.release(false);
     for mut store in [held().0, lost(REEXECUTE).0, out_of_attempts().0, released] {
         assert_eq!(store.resolve(false), OperatorReply::Resolved);
-        assert_eq!(retention_us(&store), HELD_TTL);
+        assert_eq!(retention(&store), HELD_TTL);
     }
 }
 
@@ -103,7 +105,7 @@ fn a_resolved_key_is_retained_as_long_as_one_held_for_an_operator() {
 fn a_stuck_key_keeps_its_longer_retention_when_the_upstreams_response_finally_arrives() {
     for (mut store, first) in [held(), held_by_lost_lease(), out_of_attempts()] {
         store.complete(&first);
-        assert_eq!((store.state(), retention_us(&store)), ("completed", HELD_TTL));
+        assert_eq!((store.state(), retention(&store)), ("completed", HELD_TTL));
     }
 }
 
@@ -115,14 +117,14 @@ fn a_key_out_of_attempts_is_kept_as_long_as_one_held_for_an_operator() {
     stricter.terms.attempts_max = 1;
     by_stricter_rule.claim(stricter);
     for mut store in [out_of_attempts().0, by_stricter_rule] {
-        assert_eq!(retention_us(&store), HELD_TTL);
+        assert_eq!(retention(&store), HELD_TTL);
         store.pass(2 * TTL);
         assert!(matches!(
             store.claim(claim(3, REEXECUTE)),
             Reply::NotClaimed(Verdict::Exhausted { .. })
         ));
         store.release(false);
-        assert_eq!(retention_us(&store), TTL, "like any key that waits for its retry");
+        assert_eq!(retention(&store), TTL, "like any key that waits for its retry");
     }
 }
 
@@ -138,7 +140,7 @@ fn the_last_allowed_attempt_extends_its_keys_retention_if_its_lease_expires_not_
         Reply::NotClaimed(Verdict::Exhausted { .. })
     ));
     completed.complete(&only);
-    assert_eq!(retention_us(&completed), TTL);
+    assert_eq!(retention(&completed), TTL);
 }
 
 #[test]
@@ -170,7 +172,7 @@ fn an_operator_cannot_extend_the_retention_of_a_key_that_has_changed_or_complete
     let (mut store, _) = held();
     let seen = store.seen();
     store.release(false);
-    assert_eq!(store.operator(seen, OperatorEvent::Keep { for_us: TTL }), OperatorReply::Changed);
+    assert_eq!(store.operator(seen, OperatorEvent::Keep { duration: TTL }), OperatorReply::Changed);
     assert_eq!(keep(&mut completed().0, TTL), OperatorReply::AlreadyCompleted);
 }
 

@@ -1,5 +1,7 @@
 //! Retries that meet a changed rule, a data loss, or an earlier request that may be forged.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::operation::{Claim, Reply, Timing, Verdict};
 use crate::record::Subject;
@@ -70,9 +72,11 @@ fn a_key_remembers_that_an_unknown_outcome_blocked_it_after_the_service_reports_
 
 #[test]
 fn a_reply_takes_its_remaining_lease_from_the_record_only_if_the_key_is_running() {
-    for ((store, _), lease_left_us) in [(live(HOLD), LEASE), (completed(), 5)] {
-        let mut reply = Reply::Renewed { lease_left_us: 5 };
+    for ((store, _), lease_left_us) in
+        [(live(HOLD), LEASE), (completed(), Duration::from_micros(5))]
+    {
+        let mut reply = Reply::Renewed { lease_left: Duration::from_micros(5) };
         grant_lease(&mut reply, store.the_record(), &store.env);
-        assert_eq!(reply, Reply::Renewed { lease_left_us });
+        assert_eq!(reply, Reply::Renewed { lease_left: lease_left_us });
     }
 }

@@ -1,11 +1,14 @@
 //! Single cases for the safety rules (`Safeguard`) of a record's state transitions.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::fingerprint::Candidate;
 use crate::operation::{
     Claim, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict,
 };
 use crate::record::{Fence, HISTORY_MAX, OnAmbiguous};
+use crate::time::micros;
 use crate::transition::swap;
 use crate::transition::verdict;
 
@@ -126,7 +129,7 @@ fn the_fencing_token_keeps_rising_after_a_key_is_deleted() {
 #[test]
 fn the_fencing_token_keeps_rising_after_the_record_expires() {
     let (mut store, first) = completed();
-    store.pass(TTL + 2);
+    store.pass(TTL + Duration::from_micros(2));
     assert!(store.claimed(2, REEXECUTE).fence > first.fence);
 }
 
@@ -134,7 +137,7 @@ fn the_fencing_token_keeps_rising_after_the_record_expires() {
 fn the_fencing_token_rises_even_if_the_clock_stands_still_or_goes_back() {
     let (mut store, first) = retryable(REEXECUTE);
     store.release(false);
-    store.env.now.0 -= 3_600 * SECOND;
+    store.env.now.0 -= micros(3_600 * SECOND);
     assert_eq!(store.claimed(2, REEXECUTE).fence, Fence(first.fence.0 + 1));
 }
 
@@ -228,7 +231,7 @@ fn a_rule_that_blocks_unknown_outcomes_also_blocks_a_key_that_lost_its_lease_und
 fn a_rule_that_blocks_unknown_outcomes_also_blocks_one_that_a_laxer_rule_left_retryable() {
     let (mut store, first) = live(REEXECUTE);
     let fail =
-        Fail { status: Some(504), retry_after_us: SECOND, ..failure(&first, FailKind::Ambiguous) };
+        Fail { status: Some(504), retry_after: SECOND, ..failure(&first, FailKind::Ambiguous) };
     store.filter(FilterEvent::Fail(fail));
     let held = Reply::NotClaimed(Verdict::Held { last_status: Some(504) });
     assert_eq!(store.claim(claim(2, HOLD)), held);
@@ -256,10 +259,10 @@ fn a_claim_does_not_change_the_settings_of_a_completed_key() {
 fn the_latest_claim_sets_the_keys_lease_and_retention() {
     let (mut store, _) = retryable(REEXECUTE);
     let mut shorter = claim(2, REEXECUTE);
-    shorter.terms.lease_us = SECOND;
-    shorter.terms.ttl_us = 60 * SECOND;
-    assert_eq!(granted(store.claim(shorter)).lease_left_us, SECOND);
-    assert_eq!(store.the_record().terms.ttl_us, 60 * SECOND);
+    shorter.terms.lease = SECOND;
+    shorter.terms.ttl = 60 * SECOND;
+    assert_eq!(granted(store.claim(shorter)).lease_left, SECOND);
+    assert_eq!(store.the_record().terms.ttl, 60 * SECOND);
 }
 
 // --- an outage is not a lost lease ---
@@ -269,12 +272,12 @@ fn after_a_store_outage_no_running_key_is_taken_over_until_a_whole_lease_has_pas
     for policy in [REEXECUTE, HOLD] {
         let (mut store, first) = live(policy);
         store.outage(10 * LEASE);
-        let Reply::NotClaimed(Verdict::InProgress { lease_left_us, .. }) =
+        let Reply::NotClaimed(Verdict::InProgress { lease_left: lease_left_us, .. }) =
             store.claim(claim(2, policy))
         else {
             panic!("taken over")
         };
-        assert_eq!(lease_left_us, LEASE - 1);
+        assert_eq!(lease_left_us, LEASE - Duration::from_micros(1));
         assert_eq!(store.release(false), OperatorReply::Live, "nor by an operator");
         let mut other = store.clone();
         assert_eq!(store.complete(&first), Reply::Reported, "its owner is back");
@@ -289,7 +292,7 @@ fn a_store_outage_does_not_extend_the_lease_that_is_reported_to_its_owner() {
     let (mut store, _) = live(REEXECUTE);
     store.outage(LEASE / 2);
     let again = granted(store.claim(claim(1, REEXECUTE)));
-    assert_eq!(again.lease_left_us, LEASE / 2 - 1);
+    assert_eq!(again.lease_left, LEASE / 2 - Duration::from_micros(1));
     assert!(!store.changed);
 }
 
@@ -367,7 +370,7 @@ fn a_slow_write_shortens_the_lease_in_the_reply() {
     let mut reply = store.renew(&ticket);
     store.pass(SECOND);
     swap::grant_lease(&mut reply, store.the_record(), &store.env);
-    assert_eq!(reply, Reply::Renewed { lease_left_us: LEASE - SECOND });
+    assert_eq!(reply, Reply::Renewed { lease_left: LEASE - SECOND });
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::time::StoreTime;
 ///
 /// Counted from when the claim was sent, not from the server's reply: the lease began somewhere in between.
 pub(super) fn good_until(dispatched: StoreTime, claimed: &Claimed) -> StoreTime {
-    dispatched.plus(claimed.lease_left_us)
+    dispatched.plus(claimed.lease_left)
 }
 
 /// The response that a client gets after its gateway has reported an outcome.

@@ -1,6 +1,8 @@
 //! Login sessions whose requests run one at a time: which request runs, and which one gets
 //! the response of an identical request, as after a double click.
 
+use std::time::Duration;
+
 use super::fixture::{
     HOLD, SECOND, Store, claim, failure, granted, live, outcome, replay, session_claim,
 };
@@ -13,7 +15,7 @@ use crate::operation::{
 use crate::record::counter::Counter;
 use crate::record::session::{CookieDigest, SessionRequest};
 use crate::record::{FinalKind, Sealed};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 use crate::transition::{apply, session, standing_after};
 use crate::wire::{decode_operation, encode_operation};
 
@@ -30,7 +32,7 @@ fn cooling(number: u8, seconds: u64, guest: &[u64]) -> Claim {
         number,
         number,
         SessionRequest {
-            cooldown_us: seconds * SECOND,
+            cooldown: Duration::from_secs(seconds),
             guest: guest.to_vec(),
             ..SessionRequest::default()
         },
@@ -44,8 +46,8 @@ fn lose_response(store: &mut Store, ticket: &Ticket) {
     }));
 }
 
-fn waiting(claim: Claim, age_us: u64) -> Claim {
-    Claim { waited: true, age_us, ..claim }
+fn waiting(claim: Claim, age: Duration) -> Claim {
+    Claim { waited: true, age, ..claim }
 }
 
 fn run(store: &mut Store, claim: &Claim) -> Ticket {
@@ -76,11 +78,12 @@ fn a_resent_claim_of_the_running_execution_is_granted_again() {
 #[test]
 fn a_double_click_gets_the_first_clicks_response_even_after_another_request() {
     // The first click's request ends 2 µs before the second click's claim: two store operations of 1 µs each.
-    for (request, age_us, is_replayed) in [(1, 3, true), (1, 2, false), (3, SECOND, false)] {
+    for (request, age_us, is_replayed) in [(1, 3, true), (1, 2, false), (3, micros(SECOND), false)]
+    {
         let mut store = after_first_request();
         run(&mut store, &of(2, 2));
-        let reply = store.claim(waiting(of(3, request), age_us));
-        assert_eq!(reply == Reply::NotClaimed(replay(1)), is_replayed, "{request} {age_us}");
+        let reply = store.claim(waiting(of(3, request), Duration::from_micros(age_us)));
+        assert_eq!(reply == Reply::NotClaimed(replay(1)), is_replayed, "{request} {age_us:?}");
     }
 }
 
@@ -95,8 +98,8 @@ fn a_double_click_whose_claim_was_held_up_gets_the_other_clicks_response() {
                 store.complete(&other);
             }
 
-            let reply = store.claim(Claim { age_us, ..of(3, 1) });
-            assert_eq!(reply == Reply::NotClaimed(replay(1)), is_replayed, "{age_us}: {reply:?}");
+            let reply = store.claim(Claim { age: age_us, ..of(3, 1) });
+            assert_eq!(reply == Reply::NotClaimed(replay(1)), is_replayed, "{age_us:?}: {reply:?}");
         }
     }
 }
@@ -198,7 +201,7 @@ fn a_cooldown_lasts_its_time_also_if_another_rule_uses_the_session() {
     let without_cooldown = run(&mut store, &of(2, 2));
     store.complete(&without_cooldown);
     assert_eq!(store.the_record().expires_at(), end);
-    store.pass(end.since(store.env.now) - 2);
+    store.pass(end.since(store.env.now) - Duration::from_micros(2));
     assert_eq!(store.claim(cooling(3, 7_200, &[])), REFUSED);
     run(&mut store, &cooling(3, 7_200, &[]));
 }
@@ -219,12 +222,12 @@ fn after_an_unseen_end_a_cooldown_lasts_at_least_as_long_as_the_lock() {
             let mut store = Store::new();
             let first = run(&mut store, &cooling(1, cooldown_s, &[]));
             if is_gateway_lost {
-                store.pass(first.terms.lease_us);
+                store.pass(first.terms.lease);
             } else {
                 lose_response(&mut store, &first);
             }
             for seconds in [1, refused_s - 2] {
-                store.pass(seconds * SECOND);
+                store.pass(Duration::from_secs(seconds));
                 assert_eq!(store.claim(cooling(2, cooldown_s, &[])), REFUSED);
             }
             store.pass(SECOND);
@@ -276,7 +279,7 @@ fn a_waiting_request_is_refused_only_for_a_cookie_that_it_carries_with_another_v
         let first = run(&mut store, &session_claim(1, 1, request.clone()));
         store.complete(&first);
         assert_eq!(
-            store.claim(waiting(session_claim(2, 2, request), 0)) == REFUSED,
+            store.claim(waiting(session_claim(2, 2, request), Duration::ZERO)) == REFUSED,
             is_stale,
             "{name} {value}"
         );
@@ -323,7 +326,7 @@ fn after_an_outage_a_guests_gateway_has_one_lease_to_come_back() {
         store.claim(other_guest.clone()),
         Reply::NotClaimed(Verdict::InProgress { .. })
     ));
-    store.pass(first.terms.lease_us);
+    store.pass(first.terms.lease);
     run(&mut store, &other_guest);
 }
 

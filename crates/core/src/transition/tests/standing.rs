@@ -1,19 +1,22 @@
 //! What follows from a key's attempts: whether the key has paid (its standing), how long
 //! an attempt may still run, and which responses contradict the stored result.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use crate::http::classify::Word;
 use crate::operation::{
     Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Timing, Verdict,
 };
 use crate::record::Sealed;
-use crate::record::attempts::{Attempt, Attempts, Fate, SERVICE_WORKS_US};
+use crate::record::attempts::{Attempt, Attempts, Fate, SERVICE_WORKS};
 use crate::record::key_standing::KeyStanding;
 use crate::record::key_standing::Standing::{Declined, Running, Succeeded, Unknown, WaitsForRetry};
 use crate::record::{Fence, FinalKind, HISTORY_MAX};
+use crate::time::micros;
 
-const LISTENS: u64 = 60 * SECOND;
-const TIMED_OUT: Timing = Timing::TimedOut { listens_us: LISTENS };
+const LISTENS: Duration = Duration::from_secs(60);
+const TIMED_OUT: Timing = Timing::TimedOut { listens: LISTENS };
 
 /// Attempt 2 runs under `reexecute`, and nobody has seen the end of attempt 1.
 fn after_unknown() -> (Store, Ticket, Ticket) {
@@ -22,7 +25,7 @@ fn after_unknown() -> (Store, Ticket, Ticket) {
     (store, first, second)
 }
 
-fn may_run_for(store: &Store) -> Option<u64> {
+fn may_run_for(store: &Store) -> Option<Duration> {
     let now = store.env.now;
     store.the_record().may_run_until(now).map(|until| until.since(now))
 }
@@ -128,10 +131,10 @@ fn a_keys_outcome_is_no_longer_unknown_after_a_release_or_the_services_report_of
 
 #[test]
 fn releasing_a_retryable_key_leaves_its_outcome_unknown_if_its_attempt_may_still_be_running() {
-    for (waited_us, expected) in [(0, Unknown), (SERVICE_WORKS_US, WaitsForRetry)] {
+    for (waited_us, expected) in [(0, Unknown), (micros(SERVICE_WORKS), WaitsForRetry)] {
         let (mut store, first) = live(REEXECUTE);
         store.fail(&first, FailKind::Ambiguous);
-        store.pass(waited_us);
+        store.pass(Duration::from_micros(waited_us));
         store.release(false);
         assert_eq!(store.standing(), expected);
     }
@@ -207,10 +210,10 @@ fn a_full_list_of_attempts_keeps_those_that_may_have_paid() {
 #[test]
 fn an_attempt_counts_as_possibly_running_for_five_minutes_after_any_unknown_outcome_but_a_500() {
     let table = [
-        (Timing::InTime, None, Some(SERVICE_WORKS_US)),
-        (Timing::InTime, Some(502), Some(SERVICE_WORKS_US)),
-        (Timing::HungUp, None, Some(SERVICE_WORKS_US)),
-        (TIMED_OUT, None, Some(LISTENS + SERVICE_WORKS_US)),
+        (Timing::InTime, None, Some(SERVICE_WORKS)),
+        (Timing::InTime, Some(502), Some(SERVICE_WORKS)),
+        (Timing::HungUp, None, Some(SERVICE_WORKS)),
+        (TIMED_OUT, None, Some(LISTENS + SERVICE_WORKS)),
         (Timing::InTime, Some(500), None),
     ];
     for (timing, status, expected) in table {
@@ -225,7 +228,7 @@ fn an_attempt_counts_as_possibly_running_for_five_minutes_after_any_unknown_outc
 fn an_attempt_counts_as_possibly_running_for_five_minutes_after_its_lease_despite_retries() {
     for on_ambiguous in [HOLD, REEXECUTE] {
         let (mut store, _) = live(on_ambiguous);
-        let expected = Some(store.env.now.plus(LEASE + SERVICE_WORKS_US));
+        let expected = Some(store.env.now.plus(LEASE + SERVICE_WORKS));
         assert_eq!(may_run_for(&store), None);
         store.pass(LEASE + 100 * SECOND);
         assert_eq!(store.the_record().may_run_until(store.env.now), expected);
@@ -240,7 +243,7 @@ fn a_503_after_a_timeout_resets_only_once_how_long_the_attempt_counts_as_possibl
     store.unknown(&ticket, TIMED_OUT, None);
     store.pass(LISTENS / 2);
     store.unknown(&ticket, Timing::Late, Some(503));
-    assert_eq!(may_run_for(&store), Some(SERVICE_WORKS_US));
+    assert_eq!(may_run_for(&store), Some(SERVICE_WORKS));
     store.unknown(&ticket, Timing::Late, Some(503));
     assert!(!store.changed);
 }
@@ -251,7 +254,10 @@ fn an_attempt_may_still_be_running_after_a_release_but_not_once_the_service_repo
     let mut closed = released.clone();
     released.release(false);
     closed.close();
-    assert_eq!((may_run_for(&released), may_run_for(&closed)), (Some(SERVICE_WORKS_US - 1), None));
+    assert_eq!(
+        (may_run_for(&released), may_run_for(&closed)),
+        (Some(SERVICE_WORKS - Duration::from_micros(1)), None)
+    );
 }
 
 // --- a gateway still waits for a response after its timeout ---
@@ -266,7 +272,10 @@ fn a_retry_gets_in_progress_while_the_gateway_still_waits_for_a_timed_out_call()
     for end in ends {
         let (mut store, first) = live(REEXECUTE);
         store.unknown(&first, TIMED_OUT, None);
-        let running = Verdict::InProgress { age_us: 2, lease_left_us: LISTENS - 1 };
+        let running = Verdict::InProgress {
+            age: Duration::from_micros(2),
+            lease_left: LISTENS - Duration::from_micros(1),
+        };
         assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(running));
         end(&mut store, &first);
         assert_eq!(store.claimed(2, REEXECUTE).attempt, 2);

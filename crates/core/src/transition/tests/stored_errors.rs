@@ -1,8 +1,10 @@
 //! Which stored error responses an operator may delete in bulk, so that retries of their keys run again.
 
+use std::time::Duration;
+
 use super::fixture::{HOLD, Store, claim, granted, outcome, ticket};
 use crate::operation::{Claim, FailKind, FilterEvent, OperatorEvent, OperatorReply, Ticket};
-use crate::record::{FinalKind, LocationDigest, REST_US, Sealed};
+use crate::record::{FinalKind, LocationDigest, REST, Sealed};
 use crate::transition::stored_error::{Selection, is_error_or_redirect, is_other_error};
 
 const LOGIN: LocationDigest = LocationDigest([1; 32]);
@@ -26,7 +28,7 @@ fn stored(outcome: Sealed) -> Store {
 }
 
 fn is_deleted(mut store: Store, location: Option<LocationDigest>) -> bool {
-    store.pass(REST_US);
+    store.pass(REST);
     let reply = store.operator(store.seen(), OperatorEvent::ForgetError { location });
     assert_eq!(reply == OperatorReply::Forgotten, store.record.is_none());
     store.record.is_none()
@@ -116,7 +118,7 @@ fn a_selection_of_stored_errors_must_match_a_keys_namespace_rule_status_and_time
         Selection { namespace: Some("other".to_owned()), ..fitting() },
         Selection { rule: "other".to_owned(), ..fitting() },
         Selection { status: 404, ..fitting() },
-        Selection { from: at.plus(1), ..fitting() },
+        Selection { from: at.plus(Duration::from_micros(1)), ..fitting() },
     ] {
         assert!(!other.has(&record), "{other:?}");
     }

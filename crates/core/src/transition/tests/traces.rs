@@ -1,6 +1,8 @@
 //! Counterexamples that a model checker found in an earlier design. Each must end correctly with today's
 //! transitions.
 
+use std::time::Duration;
+
 use super::fixture::*;
 use super::sender::{ClientGets, client_gets, good_until};
 use crate::operation::{FailKind, FilterEvent, OperatorReply, Reply, Verdict};
@@ -90,7 +92,7 @@ fn an_owner_that_repeats_its_claim_after_its_lease_expired_gets_the_same_fencing
     let again = granted(store.claim(claim(1, REEXECUTE)));
     assert_eq!((again.fence, again.attempt), (claimed.fence, 1), "one execution, one fence");
     assert!(store.env.now >= good_until(dispatched, &claimed));
-    assert_eq!(again.lease_left_us, LEASE, "and the second answer is one to execute on");
+    assert_eq!(again.lease_left, LEASE, "and the second answer is one to execute on");
 }
 
 #[test]
@@ -202,7 +204,7 @@ fn an_operators_release_based_on_a_record_that_has_since_expired_changes_nothing
     let first = store.claimed(1, REEXECUTE);
     store.complete(&first);
     let seen = store.seen();
-    store.pass(TTL + 1);
+    store.pass(TTL + Duration::from_micros(1));
     let second = store.claimed(2, REEXECUTE);
     let release = release(true);
     assert_eq!(store.operator(seen, release), OperatorReply::Changed);
@@ -268,7 +270,7 @@ fn releasing_a_key_needs_force_once_its_owner_has_renewed_the_expired_lease() {
     store.pass(LEASE);
     assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(HELD));
     let seen = store.seen();
-    assert_eq!(store.renew(&second), Reply::Renewed { lease_left_us: LEASE });
+    assert_eq!(store.renew(&second), Reply::Renewed { lease_left: LEASE });
     let release = release(false);
     assert_eq!(store.operator(seen, release), OperatorReply::Changed);
     assert_eq!(store.release(false), OperatorReply::Live, "nor by an operator who looks again");

@@ -4,6 +4,8 @@
 //! That record's fingerprint has the version 0, until a claim with the same digest supplies the
 //! fingerprint's other fields.
 
+use std::time::Duration;
+
 use crate::bounds::{ATTEMPTS_MAX, LEASE_MIN_MS, TTL_MAX_S};
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint, PartDigests};
@@ -13,8 +15,7 @@ use crate::record::attempts::Fate;
 use crate::record::journal::ObservedRun;
 use crate::record::placeholder::{Placeholder, PlaceholderKind};
 use crate::record::{
-    CompletedBy, ExecutionId, FinalKind, OnAmbiguous, REST_US, Record, Sealed, State, Subject,
-    Terms,
+    CompletedBy, ExecutionId, FinalKind, OnAmbiguous, REST, Record, Sealed, State, Subject, Terms,
 };
 use crate::time::StoreTime;
 use crate::transition::Env;
@@ -30,21 +31,21 @@ impl ObservedRun {
         subject: Subject,
         digest: [u8; 32],
         status: Option<u16>,
-        ttl_us: u64,
+        ttl: Duration,
         at: StoreTime,
     ) -> Self {
         let fingerprint = Fingerprint { version: UNKNOWN_VERSION, secret: String::new(), digest };
         let derived_key = format!("observed-{}", hex::encode(digest.get(..12).unwrap_or_default()));
 
-        let ttl_us = ttl_us.min(TTL_MAX_S * 1_000_000);
+        let ttl = ttl.min(Duration::from_secs(TTL_MAX_S));
         // The rule's settings were not kept, so these stand in for them. `Hold` lets no retry run
         // after an unknown outcome.
         let terms = Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: ATTEMPTS_MAX,
-            lease_us: LEASE_MIN_MS * 1_000,
-            ttl_us,
-            held_ttl_us: ttl_us,
+            lease: Duration::from_millis(LEASE_MIN_MS),
+            ttl,
+            held_ttl: ttl,
             strangers: None,
             derives_key: None,
             second_person: false,
@@ -66,7 +67,7 @@ impl ObservedRun {
             gateway: String::new(),
             budget: Budget::default(),
             waited: false,
-            age_us: 0,
+            age: Duration::ZERO,
             heeds_loss: false,
             has_default_loss: false,
             only_looks: false,
@@ -84,7 +85,8 @@ impl ObservedRun {
             claim,
             began_at: at,
             ended_at: at,
-            result: outcome.ok_or_else(|| Fail::observed(FailKind::Ambiguous, None, 0)),
+            result: outcome
+                .ok_or_else(|| Fail::observed(FailKind::Ambiguous, None, Duration::ZERO)),
             may_mean_running: false,
             wait_ms: 0,
             is_rejected: false,
@@ -105,8 +107,8 @@ impl Placeholder {
         }
 
         // The placeholder has no timestamp. Backdate the new record by the minimum
-        // age for deletion (`REST_US`), so that an operator can delete it at once.
-        let at = StoreTime(now.0.saturating_sub(REST_US));
+        // age for deletion (`REST`), so that an operator can delete it at once.
+        let at = now.minus(REST);
         let digest = fingerprint.as_slice().try_into().unwrap_or_default();
         let run = ObservedRun::of_digest(subject, digest, *status, self.until.since(at), at);
 
@@ -137,7 +139,7 @@ impl Placeholder {
         }
 
         let mut record = self.record(subject, now)?;
-        record.terms = Terms { ttl_us: record.terms.ttl_us, outcomes: 0, ..claim.terms };
+        record.terms = Terms { ttl: record.terms.ttl, outcomes: 0, ..claim.terms };
         record.leave_to_person();
         Some(record)
     }
@@ -174,7 +176,7 @@ impl Record {
         }
         self.subject.scope = claim.subject.scope;
         self.subject.host.clone_from(&claim.subject.host);
-        self.terms.held_ttl_us = self.terms.held_ttl_us.max(claim.terms.held_ttl_us);
+        self.terms.held_ttl = self.terms.held_ttl.max(claim.terms.held_ttl);
         self.terms.second_person |= claim.terms.second_person;
     }
 }

@@ -6,13 +6,13 @@ use super::packed::{Packed, PackedState};
 use super::safeguards::{ServerSafeguard, StoreSafeguard};
 use super::time::{PackedFence, TICK_US};
 use super::world::{EXECUTIONS, World};
-use crate::record::REST_US;
+use crate::time::micros;
 
 /// How many fencing tokens one state of the model checker has: in executions, records, the history in `Past`,
 /// the operator's view, and queries to the service.
 const FENCES: usize = EXECUTIONS + 8;
 /// How many ticks a record must stay unchanged before it can be deleted.
-const REST: i8 = REST_US.div_ceil(TICK_US) as i8;
+const REST: i8 = micros(crate::record::REST).div_ceil(TICK_US) as i8;
 
 impl Config {
     /// How old the clock reading behind a write may be, in ticks. A write is valid for a second,

@@ -1,5 +1,7 @@
 //! Builds the events that the model checker passes to the production transition code.
 
+use std::time::Duration;
+
 use super::execution::Execution;
 use super::message::Operation;
 use super::time::{PackedFence, RETENTION, TICK_US};
@@ -59,9 +61,9 @@ impl Config {
         Terms {
             on_ambiguous: on_ambiguous(hold, self.asks),
             attempts_max: u32::from(self.attempts_max),
-            lease_us: u64::from(self.lease) * TICK_US,
-            ttl_us: u64::from(RETENTION) * TICK_US,
-            held_ttl_us: u64::from(RETENTION) * TICK_US,
+            lease: Duration::from_micros(u64::from(self.lease) * TICK_US),
+            ttl: Duration::from_micros(u64::from(RETENTION) * TICK_US),
+            held_ttl: Duration::from_micros(u64::from(RETENTION) * TICK_US),
             strangers: None,
             derives_key: None,
             second_person: false,
@@ -83,7 +85,7 @@ impl Config {
             Operation::FailNeverSent => fail(FailKind::NeverSent),
             Operation::FailAmbiguous => fail(FailKind::Ambiguous),
             Operation::FailTimedOut => FilterEvent::Fail(Fail {
-                timing: Timing::TimedOut { listens_us: TICK_US },
+                timing: Timing::TimedOut { listens: Duration::from_micros(TICK_US) },
                 ..self.fail(number, execution, FailKind::Ambiguous)
             }),
         };
@@ -100,7 +102,7 @@ impl Config {
             gateway: String::new(),
             budget: Budget::default(),
             waited: false,
-            age_us: 0,
+            age: Duration::ZERO,
             heeds_loss: false,
             has_default_loss: false,
             only_looks: false,
@@ -132,7 +134,7 @@ impl Config {
             fingerprint: heard.then_some(fingerprint),
             kind,
             status: None,
-            retry_after_us: 0,
+            retry_after: Duration::ZERO,
             subject: subject(),
             timing: if execution.is_late { Timing::Late } else { Timing::InTime },
         }

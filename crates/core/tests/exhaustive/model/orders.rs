@@ -14,6 +14,7 @@
 //! Invariants 1, 2 and 4 need the operator and the service to decide correctly. The others hold in any case.
 
 use std::collections::{HashSet, VecDeque};
+use std::time::Duration;
 
 use crate::fixture::{ASK, HOLD, LEASE, REEXECUTE, START, failure, order_claim, outcome, release};
 use crate::operation::{
@@ -75,7 +76,7 @@ struct World {
 
 impl World {
     fn env(&self, setting: Setting) -> Env {
-        let now = START.plus(if self.has_time_passed { 2 * LEASE } else { 0 });
+        let now = START.plus(if self.has_time_passed { 2 * LEASE } else { Duration::ZERO });
         Env { without: setting.without, ..Env::new(now, StoreTime(0)) }
     }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use clap::Args;
 use latchkey_admin_api::{AuditLog, Flaw, FlawKind, Integrity, Uncovered, Verified, VerifyOptions};
+use latchkey_core::time::StoreTime;
 
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store;
@@ -148,7 +149,7 @@ fn report(verified: &Verified) -> String {
 fn flaw_table(flaws: &[&Flaw]) -> Table {
     let mut table = Table::new(&["NUMBER", "WHEN", "FLAW"]);
     for Flaw { kind, number } in flaws {
-        table.add([number.to_string(), text::time(*number), meaning(*kind).to_owned()]);
+        table.add([number.to_string(), text::time(StoreTime(*number)), meaning(*kind).to_owned()]);
     }
     table
 }
@@ -160,8 +161,8 @@ fn uncovered_table(ranges: &[Uncovered]) -> Table {
         table.add([
             first.to_string(),
             last.to_string(),
-            text::time(*first),
-            text::time(*last),
+            text::time(StoreTime(*first)),
+            text::time(StoreTime(*last)),
             entries.to_string(),
         ]);
     }

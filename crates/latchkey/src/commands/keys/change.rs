@@ -21,7 +21,8 @@ use latchkey_api::keys::operations::{
 use latchkey_api::keys::requests::{listing, requests_of};
 use latchkey_api::keys::{Headline, KeyState, KeySummary};
 use latchkey_api::text::many;
-use latchkey_core::record::REST_US;
+use latchkey_core::record::REST;
+use latchkey_core::time::StoreTime;
 
 use super::find::{Selection, Which};
 use super::key_table::table;
@@ -184,7 +185,7 @@ pub(super) fn change_keys(
     let client = Client::new(&change.server)?;
     check_role(&client)?;
 
-    let Selection { keys, now_us, .. } = select(&client, which, wanted.action)?;
+    let Selection { keys, now, .. } = select(&client, which, wanted.action)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
     }
@@ -208,7 +209,7 @@ pub(super) fn change_keys(
         return Err(Failure::Usage(why.to_owned()));
     }
 
-    print_aside(&describe(&client, &keys, now_us)?);
+    print_aside(&describe(&client, &keys, now)?);
     if let Some(previewed) = &wanted.previewed {
         ensure_previewed(&keys, previewed)?;
     }
@@ -218,7 +219,7 @@ pub(super) fn change_keys(
     terminal::confirm(change)?;
 
     if wanted.if_retryable {
-        wait_until_deletable(&keys, now_us);
+        wait_until_deletable(&keys, now);
     }
     let results = send_in_chunks(&client, wanted, &keys, &reason, change)?;
     report(&results, change.server.json);
@@ -243,12 +244,12 @@ fn waits_without_effect(key: &KeySummary) -> bool {
 }
 
 /// The server deletes no key that has just changed, and its release may have been a moment ago.
-fn wait_until_deletable(keys: &[KeySummary], now_us: u64) {
-    let changed_at_us = keys.iter().map(|key| key.changed_at_us).max().unwrap_or(0);
-    let wait_us = REST_US.saturating_sub(now_us.saturating_sub(changed_at_us));
-    if wait_us > 0 {
+fn wait_until_deletable(keys: &[KeySummary], now: StoreTime) {
+    let changed_at = keys.iter().map(|key| key.changed_at_us).max().unwrap_or(StoreTime(0));
+    let wait = REST.saturating_sub(now.since(changed_at));
+    if !wait.is_zero() {
         print_aside("The key has just changed. Waiting a few seconds.\n");
-        std::thread::sleep(Duration::from_micros(wait_us));
+        std::thread::sleep(wait);
     }
 }
 
@@ -313,7 +314,7 @@ pub(super) fn select(
 pub(super) fn describe(
     client: &Client,
     keys: &[KeySummary],
-    now_us: u64,
+    now: StoreTime,
 ) -> Result<String, Failure> {
     if let [key] = keys {
         let detail = find::detail(client, &key.identity, None)?.body;
@@ -321,8 +322,8 @@ pub(super) fn describe(
     }
 
     let is_wide = false;
-    let table = table(keys, now_us, is_wide).lines();
-    Ok(table + &groups::of_selection(keys, now_us) + &listing(&requests_of(keys)))
+    let table = table(keys, now, is_wide).lines();
+    Ok(table + &groups::of_selection(keys, now) + &listing(&requests_of(keys)))
 }
 
 /// Fails for a viewer, who should not read a preview and confirm it first.
@@ -374,7 +375,8 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
     if action == KeyAction::Resolve
         && let Some(shortest_us) = keys.iter().map(|key| key.resolved_retention_us).min()
     {
-        let retention = latchkey_api::keys::retention::rounded_down(shortest_us);
+        let retention =
+            latchkey_api::keys::retention::rounded_down(Duration::from_micros(shortest_us));
         plan += &format!(
             "\nThe result stays for {retention}. After that, a retry runs as a new request.\n"
         );

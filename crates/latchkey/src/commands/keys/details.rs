@@ -4,12 +4,15 @@
 //!
 //! A *doubt* is the server's warning against a change of the key.
 
+use std::time::Duration;
+
 use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::lookup::{HOW_TO_SEARCH, TRY_A_SUCCESS, UPSTREAM_KEY_LABEL};
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::orders::{self, OrderTry};
 use latchkey_api::keys::{Happening, Headline, KeyDetail, KeySummary};
 use latchkey_api::questions::AnsweredQuestion;
+use latchkey_core::time::StoreTime;
 
 use super::next_step::next_step;
 use crate::commands::shared::table::{Table, fields};
@@ -82,9 +85,9 @@ fn questions(detail: &KeyDetail) -> String {
         output += &format!("\nQuestions to the service\n{answers}");
     }
     if detail.summary.asking
-        && let Some(at_us) = questions.next_at_us
+        && let Some(at) = questions.next_at_us
     {
-        output += &format!("Next question: {}\n", text::time(at_us.max(detail.now_us)));
+        output += &format!("Next question: {}\n", text::time(at.max(detail.now_us)));
     }
     output
 }
@@ -139,8 +142,7 @@ fn facts(detail: &KeyDetail) -> String {
         // After a timeout, a gateway *listens*: it still waits for the service's late answer.
         format!("{}: the service may still be working", future_time(until, now))
     });
-    let frees_itself =
-        key.frees_itself_at_us.map(|at_us| format!("in {}", text::span(at_us.saturating_sub(now))));
+    let frees_itself = key.frees_itself_at_us.map(|at| format!("in {}", text::span(at.since(now))));
 
     let mut rows = vec![
         ("headline", headline_with_meaning(key)),
@@ -165,7 +167,10 @@ fn facts(detail: &KeyDetail) -> String {
         ("first used", past_time(key.created_at_us, now)),
         ("changed", past_time(key.changed_at_us, now)),
         ("expires", future_time(key.expires_at_us, now)),
-        ("lease left", key.lease_left_us.map(text::span).unwrap_or_default()),
+        (
+            "lease left",
+            key.lease_left_us.map(Duration::from_micros).map(text::span).unwrap_or_default(),
+        ),
         ("listening until", listening.unwrap_or_default()),
         ("namespace", key.namespace.clone()),
         ("identity", key.identity.clone()),
@@ -219,14 +224,14 @@ fn what_retries_get(detail: &KeyDetail) -> &'static str {
 
 fn replays(detail: &KeyDetail) -> String {
     let Some(replays) = detail.replays_to_show() else { return String::new() };
-    let Some(at_us) = detail.last_replayed_at_us else { return "none counted".to_owned() };
-    format!("{replays}, the last at {}. The count is approximate.", past_time(at_us, detail.now_us))
+    let Some(at) = detail.last_replayed_at_us else { return "none counted".to_owned() };
+    format!("{replays}, the last at {}. The count is approximate.", past_time(at, detail.now_us))
 }
 
 fn rejected_retries(detail: &KeyDetail) -> String {
     match detail.last_rejected_at_us {
-        Some(at_us) if detail.rejected_retries > 0 => {
-            format!("{}, the last at {}", detail.rejected_retries, past_time(at_us, detail.now_us))
+        Some(at) if detail.rejected_retries > 0 => {
+            format!("{}, the last at {}", detail.rejected_retries, past_time(at, detail.now_us))
         }
         Some(_) | None => String::new(),
     }
@@ -244,12 +249,12 @@ fn rejected_others(detail: &KeyDetail) -> String {
     format!("{rejected}. What differed in the last one: {}", detail.differences.join(", "))
 }
 
-fn past_time(at_us: u64, now_us: u64) -> String {
-    format!("{} ({} ago)", text::time(at_us), text::age(at_us, now_us))
+fn past_time(at: StoreTime, now: StoreTime) -> String {
+    format!("{} ({} ago)", text::time(at), text::age(at, now))
 }
 
-fn future_time(at_us: u64, now_us: u64) -> String {
-    format!("{} (in {})", text::time(at_us), text::span(at_us.saturating_sub(now_us)))
+fn future_time(at: StoreTime, now: StoreTime) -> String {
+    format!("{} (in {})", text::time(at), text::span(at.since(now)))
 }
 
 /// How to find out whether the request went through. Empty unless the key needs that decision.
@@ -297,14 +302,14 @@ fn try_table(tries: &[&OrderTry]) -> String {
     table.lines()
 }
 
-fn timeline(timeline: &[Happening], now_us: u64) -> String {
+fn timeline(timeline: &[Happening], now: StoreTime) -> String {
     let mut table = Table::new(&["WHEN", "AGO", "WHAT", "WHO", "DETAIL"]);
     for happening in timeline {
         let execution = happening.execution.as_deref().unwrap_or_default();
         let execution = execution.chars().take(EXECUTION_DIGITS).collect();
         table.add([
             text::time(happening.at_us),
-            text::age(happening.at_us, now_us),
+            text::age(happening.at_us, now),
             happening.what.text(|what| what.label()).to_owned(),
             happening.actor.clone().unwrap_or(execution),
             happening.text().to_owned(),
@@ -313,12 +318,12 @@ fn timeline(timeline: &[Happening], now_us: u64) -> String {
     table.lines()
 }
 
-fn answer_table(answers: &[AnsweredQuestion], now_us: u64) -> String {
+fn answer_table(answers: &[AnsweredQuestion], now: StoreTime) -> String {
     let mut table = Table::new(&["WHEN", "AGO", "ATTEMPT", "ANSWER", "RESULT", "DETAIL"]);
     for answer in answers {
         table.add([
             text::time(answer.at_us),
-            text::age(answer.at_us, now_us),
+            text::age(answer.at_us, now),
             answer.attempt.to_string(),
             answer.title(),
             answer.result.clone(),

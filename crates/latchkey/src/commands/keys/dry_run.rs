@@ -20,7 +20,7 @@ pub(super) fn dry_run(
     wanted: &Wanted,
 ) -> Result<(), Failure> {
     let client = Client::new(&change.server)?;
-    let Selection { keys, now_us, more } = select(&client, which, wanted.action)?;
+    let Selection { keys, now, more } = select(&client, which, wanted.action)?;
 
     if change.server.json {
         let preview =
@@ -29,7 +29,7 @@ pub(super) fn dry_run(
     } else if keys.is_empty() {
         print("No matching keys.\n");
     } else {
-        print(&describe(&client, &keys, now_us)?);
+        print(&describe(&client, &keys, now)?);
         print(&plan(&keys, wanted.action, wanted.force));
     }
     print_aside("Nothing was changed.\n");
@@ -59,12 +59,12 @@ fn print_commands(
 
     for earlier_unknown in [false, true] {
         let keys = keys.iter().filter(|key| key.earlier_unknown == earlier_unknown);
-        let attempts_us = keys.clone().map(|key| key.attempt_at_us);
-        let Some(from_us) = attempts_us.clone().min() else { continue };
+        let attempts = keys.clone().map(|key| key.attempt_at_us);
+        let Some(from) = attempts.clone().min() else { continue };
 
         let of_period = KeyQuery {
-            from_us: Some(from_us),
-            until_us: attempts_us.max(),
+            from_us: Some(from),
+            until_us: attempts.max(),
             earlier_unknown: if earlier_unknown { Some(true) } else { query.earlier_unknown },
             ..query.clone()
         };

@@ -3,9 +3,10 @@
 
 use clap::Args;
 use latchkey_api::keys::{Cause, KeyQuery, KeyState};
+use latchkey_core::time::StoreTime;
 
 use crate::commands::shared::arguments::{named, named_hiding};
-use crate::commands::shared::since::{time_us, until_us};
+use crate::commands::shared::since::{time, until};
 
 /// Which keys, by what they have in common.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -43,12 +44,12 @@ pub struct Filters {
     pub endpoint: EndpointFilters,
 
     /// Only keys whose last attempt began then or later: a time in UTC such as 2026-05-04T14:00:00Z, or an age such as 2h
-    #[arg(long, value_name = "TIME", value_parser = time_us)]
-    pub since: Option<u64>,
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub since: Option<StoreTime>,
 
     /// Only keys whose last attempt began then or earlier, written like --since
-    #[arg(long, value_name = "TIME", value_parser = until_us)]
-    pub until: Option<u64>,
+    #[arg(long, value_name = "TIME", value_parser = until)]
+    pub until: Option<StoreTime>,
 
     /// Only keys with an earlier attempt that may have gone through, or only the others. A release by period or status leaves such keys out by default
     #[arg(long, value_name = "BOOL")]

@@ -10,6 +10,7 @@ use latchkey_api::keys::list::{
 };
 use latchkey_api::keys::{KeyDetail, KeyQuery, KeySummary, is_identity};
 use latchkey_api::problem::Code;
+use latchkey_core::time::StoreTime;
 
 use super::filters::Filters;
 use super::key_table;
@@ -51,7 +52,7 @@ pub struct Which {
 pub(super) struct Selection {
     pub(super) keys: Vec<KeySummary>,
     /// The store's time.
-    pub(super) now_us: u64,
+    pub(super) now: StoreTime,
     /// Whether more keys match than one selection takes.
     pub(super) more: bool,
 }
@@ -75,7 +76,7 @@ pub(super) fn detail_by(
     let identity = if is_identity(name) {
         name.to_owned()
     } else {
-        let (key, _now_us) = find_one(client, name, of_client, lookup)?;
+        let (key, _now) = find_one(client, name, of_client, lookup)?;
         key.identity
     };
 
@@ -93,7 +94,7 @@ fn find_one(
     name: &str,
     of_client: Option<&str>,
     lookup: Lookup,
-) -> Result<(KeySummary, u64), Failure> {
+) -> Result<(KeySummary, StoreTime), Failure> {
     let text = terminal::name_or_input(name)?;
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
     let found = search(client, &query, lookup)?;
@@ -193,13 +194,13 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Fail
 }
 
 fn one_named(client: &Client, name: &str, of_client: Option<&str>) -> Result<Selection, Failure> {
-    let (key, now_us) = if is_identity(name) {
+    let (key, now) = if is_identity(name) {
         let detail = detail(client, name, None)?.body;
         (detail.summary, detail.now_us)
     } else {
         find_one(client, name, of_client, Lookup::Whole)?
     };
-    Ok(Selection { keys: vec![key], now_us, more: false })
+    Ok(Selection { keys: vec![key], now, more: false })
 }
 
 /// The key of each name, in their order and without repeats. Fails at the first name that has no
@@ -209,7 +210,7 @@ fn all_named(
     names: &[String],
     of_client: Option<&str>,
 ) -> Result<Selection, Failure> {
-    let mut selection = Selection { keys: Vec::new(), now_us: 0, more: false };
+    let mut selection = Selection { keys: Vec::new(), now: StoreTime(0), more: false };
     for chunk in names.chunks(FIND_MANY_MAX) {
         let mut query =
             FindManyKeys { client: of_client.map(str::to_owned), ..FindManyKeys::default() };
@@ -232,7 +233,7 @@ fn all_named(
             selection.keys.push(key.ok_or_else(|| not_found(name))?);
         }
 
-        selection.now_us = found.now_us;
+        selection.now = found.now_us;
         if names.len() > FIND_MANY_MAX {
             print_aside(&format!("Found {} of {} names\n", selection.keys.len(), names.len()));
         }
@@ -258,7 +259,7 @@ fn stuck_keys(client: &Client, filters: &Filters) -> Result<Selection, Failure> 
     if more {
         print_aside("These are not all keys that match. Repeat the command for the others.\n");
     }
-    Ok(Selection { keys: page.keys, now_us: page.now_us, more })
+    Ok(Selection { keys: page.keys, now: page.now_us, more })
 }
 
 /// The identity of the key with exactly this `name`.

@@ -5,6 +5,7 @@ use latchkey_api::keys::list::KeyPage;
 use latchkey_api::keys::stuck_groups::{EARLIER_UNKNOWN, StuckGroup, stuck_groups};
 use latchkey_api::keys::{KeyQuery, KeySummary};
 use latchkey_api::text::quoted;
+use latchkey_core::time::StoreTime;
 
 use crate::commands::shared::arguments::ServerArguments;
 use crate::text;
@@ -48,7 +49,7 @@ pub(super) fn release_command(query: &KeyQuery, server: &ServerArguments) -> Str
 }
 
 /// All groups among the `keys` of a change.
-pub(super) fn of_selection(keys: &[KeySummary], now_us: u64) -> String {
+pub(super) fn of_selection(keys: &[KeySummary], now: StoreTime) -> String {
     let groups = stuck_groups(keys);
     let heading = match groups.len() {
         0 => return String::new(),
@@ -56,16 +57,16 @@ pub(super) fn of_selection(keys: &[KeySummary], now_us: u64) -> String {
         number => format!("\nThe stuck keys are {number} groups. Check each of them:\n"),
     };
 
-    let described: String = groups.iter().map(|group| describe(group, now_us)).collect();
+    let described: String = groups.iter().map(|group| describe(group, now)).collect();
     heading + &described
 }
 
-fn describe(group: &StuckGroup, now_us: u64) -> String {
+fn describe(group: &StuckGroup, now: StoreTime) -> String {
     let mut output = format!("{}\n", text::shown(&group.title(text::time)));
     if group.earlier_unknown {
         output += &format!("  {EARLIER_UNKNOWN}\n");
     }
-    if let Some(waiting) = group.waiting(now_us) {
+    if let Some(waiting) = group.waiting(now) {
         output += &format!("  {waiting}\n");
     }
     output

@@ -36,13 +36,13 @@ pub struct KeepArguments {
 pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Result<(), Failure> {
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
-    let Selection { keys, now_us, .. } = find::selected(&client, which)?;
+    let Selection { keys, now, .. } = find::selected(&client, which)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
     }
 
     let is_wide = false;
-    print_aside(&table(&keys, now_us, is_wide).lines());
+    print_aside(&table(&keys, now, is_wide).lines());
     print_aside(&listing(&requests_of(&keys)));
     let unit = if *days == 1 { "day" } else { "days" };
     print_aside(&format!("\nThese keys will stay for at least {days} {unit} from now.\n\n"));

@@ -4,6 +4,7 @@
 
 use latchkey_api::Open;
 use latchkey_api::keys::{Cause, KeySummary};
+use latchkey_core::time::StoreTime;
 
 use super::next_step::next_step;
 use crate::commands::shared::table::Table;
@@ -14,7 +15,7 @@ use crate::text::short;
 const NAME_MAX: usize = 32;
 
 /// Keys, a line each.
-pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
+pub(super) fn table(keys: &[KeySummary], now: StoreTime, wide: bool) -> Table {
     let mut head = vec![
         "IDENTITY", "KEY", "HEADLINE", "CAUSE", "AGE", "ATTEMPTS", "RULE", "CLIENT", "GATEWAY",
     ];
@@ -26,7 +27,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     if has_labels {
         head.push("LABEL");
     }
-    let has_warnings = keys.iter().any(|key| key.expiry_warning(now_us).is_some());
+    let has_warnings = keys.iter().any(|key| key.expiry_warning(now).is_some());
     if has_warnings {
         head.push("WARNING");
     }
@@ -45,7 +46,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
             name(&key.key),
             key.headline_label().to_owned(),
             cause(key),
-            text::age(key.created_at_us, now_us),
+            text::age(key.created_at_us, now),
             format!("{}/{}", key.sent, key.attempts_max),
             name(&key.rule),
             name(&key.client),
@@ -57,7 +58,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
                 key.request.clone(),
                 key.request_id.clone(),
                 key.upstream_key.clone(),
-                text::age(key.changed_at_us, now_us),
+                text::age(key.changed_at_us, now),
             ]);
         }
 
@@ -65,7 +66,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
             cells.push(name(&key.label));
         }
         if has_warnings {
-            cells.push(key.expiry_warning(now_us).unwrap_or_default());
+            cells.push(key.expiry_warning(now).unwrap_or_default());
         }
         if has_proposals {
             cells.push(name(key.proposed_by.as_deref().unwrap_or_default()));

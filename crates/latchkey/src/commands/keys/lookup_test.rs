@@ -43,19 +43,19 @@ pub(crate) fn run(arguments: &LookupTestArguments) -> Result<(), Failure> {
     let authorities = authorities.map_err(Failure::Usage)?.unwrap_or_default();
 
     let client = Client::new(&arguments.server)?;
-    let KeyDetail { summary: key, attempt_ended_by_us, now_us, .. } =
+    let KeyDetail { summary: key, attempt_ended_by_us: attempt_ended_by, now_us: now, .. } =
         find::detail(&client, &arguments.key, arguments.client.as_deref())?.body;
     let wanted = Wanted {
         label: &key.label,
         upstream_key: &key.upstream_key,
         client: &key.client,
         began: StoreTime(key.fence),
-        ended: StoreTime(attempt_ended_by_us),
+        ended: attempt_ended_by,
     };
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|why| Failure::Usage(format!("Cannot start: {why}.")))?;
-    let found = runtime.block_on(try_lookup(&lookup, wanted, authorities, StoreTime(now_us)));
+    let found = runtime.block_on(try_lookup(&lookup, wanted, authorities, now));
 
     let (answer, detail) = found.describe();
     if arguments.server.json {

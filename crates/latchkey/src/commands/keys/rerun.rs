@@ -4,12 +4,13 @@
 use clap::Args;
 use latchkey_api::keys::requests::listing;
 use latchkey_api::keys::rerun::{Rerun, RerunPreview, RerunResult, StoredErrors, WARNING};
+use latchkey_core::time::StoreTime;
 
 use super::filters::EndpointFilters;
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
-use crate::commands::shared::since::{time_us, until_us};
+use crate::commands::shared::since::{time, until};
 use crate::commands::shared::{previewed, terminal};
 use crate::output::{print, print_aside, print_json};
 use crate::text;
@@ -42,12 +43,12 @@ pub struct RerunArguments {
     pub endpoint: EndpointFilters,
 
     /// Only responses stored since then: a time in UTC such as 2026-05-04T14:00:00Z, or an age such as 2h
-    #[arg(long, value_name = "TIME", value_parser = time_us)]
-    pub since: Option<u64>,
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub since: Option<StoreTime>,
 
     /// Only responses stored until then, written like --since
-    #[arg(long, value_name = "TIME", value_parser = until_us)]
-    pub until: Option<u64>,
+    #[arg(long, value_name = "TIME", value_parser = until)]
+    pub until: Option<StoreTime>,
 
     /// Show the preview, and change nothing
     #[arg(long)]
@@ -130,13 +131,13 @@ fn print_preview(preview: &RerunPreview, arguments: &RerunArguments) {
 
 /// Prints a command for the period of the previewed keys, so that later errors do not stop it.
 fn print_command(parts: &[RerunPreview], digest: String) {
-    let first_us = parts.iter().filter_map(|part| part.first_at_us).min();
-    let last_us = parts.iter().filter_map(|part| part.last_at_us).max();
-    let (Some(first_us), Some(last_us)) = (first_us, last_us) else { return };
+    let first = parts.iter().filter_map(|part| part.first_at_us).min();
+    let last = parts.iter().filter_map(|part| part.last_at_us).max();
+    let (Some(first), Some(last)) = (first, last) else { return };
 
     let command = previewed::command(&[
-        ("--since", text::exact_time(first_us)),
-        ("--until", text::exact_time(last_us)),
+        ("--since", text::exact_time(first)),
+        ("--until", text::exact_time(last)),
         ("--previewed", digest),
     ]);
     print_aside(&format!("Nothing was changed.\nTo let them run again:\n  {command}\n"));
@@ -181,14 +182,13 @@ fn lines(sentences: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use latchkey_core::time::SECOND_US;
 
     use super::*;
 
     #[test]
     fn a_time_without_its_zone_is_rejected() {
-        assert_eq!(time_us("1970-01-01T00:01:00Z"), Ok(60 * SECOND_US));
-        assert!(time_us("2h").is_ok());
-        assert!(time_us("2026-05-04 14:00:00").is_err());
+        assert_eq!(time("1970-01-01T00:01:00Z"), Ok(StoreTime::from_unix_s(60)));
+        assert!(time("2h").is_ok());
+        assert!(time("2026-05-04 14:00:00").is_err());
     }
 }

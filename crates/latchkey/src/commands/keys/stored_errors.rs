@@ -30,8 +30,8 @@ fn print_list(ReplayedErrorList { errors, is_cut }: ReplayedErrorList) {
     ]);
     for ListedError { error, stored, .. } in errors {
         // Without replays, these times would only repeat those of the stored responses.
-        let replay_time = |at_us| {
-            if error.replays == 0 && stored.is_some() { String::new() } else { text::time(at_us) }
+        let replay_time = |at| {
+            if error.replays == 0 && stored.is_some() { String::new() } else { text::time(at) }
         };
         let (first, last) = (replay_time(error.first_at_us), replay_time(error.last_at_us));
         table.add([

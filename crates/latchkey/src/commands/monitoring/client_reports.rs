@@ -139,9 +139,10 @@ fn revoke(id_or_link: &str, reason: &str, server: &ServerArguments) -> Result<()
 
 fn print_report_links(ReportLinkList { links }: ReportLinkList) {
     let mut table = Table::new(&["ID", "CLIENT", "NAMESPACE", "WHO", "EXPIRES", "REASON"]);
-    for ReportLinkInfo { id, client, namespace, actor, reason, expires_at_us } in links {
+    for ReportLinkInfo { id, client, namespace, actor, reason, expires_at_us: expires_at } in links
+    {
         let namespace = namespace.unwrap_or_default();
-        table.add([id, client, namespace, actor, text::time(expires_at_us), reason]);
+        table.add([id, client, namespace, actor, text::time(expires_at), reason]);
     }
     table.print("No links.\n");
 }

@@ -1,8 +1,9 @@
 //! `latchkey gateways`: lists the Envoy workers that have called this server, and whether their
 //! rules are enforced.
 
+use std::time::Duration;
+
 use latchkey_api::gateways::{GatewayList, GatewayRule};
-use latchkey_core::time::SECOND_US;
 
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
@@ -26,7 +27,7 @@ fn print_gateways(GatewayList { workers, rules, .. }: GatewayList) {
             worker.filter_version,
             short(&worker.configuration_hash),
             worker.executions_in_flight.to_string(),
-            format!("{} ago", text::span(worker.silent_s.saturating_mul(SECOND_US))),
+            format!("{} ago", text::span(Duration::from_secs(worker.silent_s))),
             text::yes_no(worker.live),
         ]);
     }

@@ -3,6 +3,7 @@
 
 use latchkey_api::outages::{Outage, OutageList, OutageQuery};
 use latchkey_api::text::many;
+use latchkey_core::time::StoreTime;
 
 use crate::commands::shared::arguments::WindowArguments;
 use crate::commands::shared::failure::Failure;
@@ -27,7 +28,7 @@ pub(crate) fn run(
 }
 
 fn card(outage: &Outage) -> String {
-    let title = text::shown(&outage.title(|at_s| text::time(at_s * 1_000_000)));
+    let title = text::shown(&outage.title(|at_s| text::time(StoreTime::from_unix_s(at_s))));
     let mut card = format!("{title}\n  {}\n", outage.summary.join("\n  "));
 
     let mut table = Table::new(&["  CLIENT", "KEYS", "WAITS SINCE", "RETRYING"]);

@@ -5,6 +5,7 @@
 use latchkey_api::Named as _;
 use latchkey_api::overview::status::Status;
 use latchkey_api::text::many;
+use latchkey_core::time::StoreTime;
 
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
@@ -66,8 +67,10 @@ fn tables(status: &Status) -> String {
         };
         let numbers =
             row.outcomes.numbers().into_iter().chain([row.missed]).map(|number| number.to_string());
-        let last_success =
-            row.last_success_s.map(|at_s| text::time(at_s * 1_000_000)).unwrap_or_default();
+        let last_success = row
+            .last_success_s
+            .map(|at_s| text::time(StoreTime::from_unix_s(at_s)))
+            .unwrap_or_default();
         rules.add([rule_name(&row.rule), mode].into_iter().chain(numbers).chain([last_success]));
     }
 

@@ -57,7 +57,7 @@ pub(super) fn age_warning(path: &Path, choices: &SettleChoices) -> Option<String
         format!(
             "Warning: you passed --exported-at now, but the file was saved {} ago. It cannot show \
              payments since then.",
-            text::span(age.as_secs().saturating_mul(1_000_000))
+            text::span(Duration::from_secs(age.as_secs()))
         )
     })
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use latchkey_admin_api::setup;
 use latchkey_api::text::many;
 use latchkey_core::data_loss::{Found, StoreStamp};
+use latchkey_core::time::{StoreTime, micros};
 use latchkey_state::open::drive;
 use latchkey_state::stores::sqlite::BackupFile;
 use latchkey_state::transfer::stamp_entry;
@@ -51,8 +52,7 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     // A server may start on this file one day. It cannot know which tokens were revoked until then,
     // so it must distrust all that exist now.
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-    stamp.doubts_tokens_before_us =
-        stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
+    stamp.doubts_tokens_before_us = stamp.written_at().max(StoreTime(micros(now)));
 
     remove_partial_files(file);
     let partial = file.with_added_extension(format!("{:016x}.{PARTIAL}", Version::random().0));
@@ -62,12 +62,9 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     }
     let keys = written?;
 
-    let text = format!(
-        "{name} has {}, as of {}.\n",
-        many(keys as u64, "key"),
-        time(stamp.written_at_us())
-    );
-    report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at_us() }), &text);
+    let text =
+        format!("{name} has {}, as of {}.\n", many(keys as u64, "key"), time(stamp.written_at()));
+    report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at() }), &text);
 
     if let Err(error) = async { setup::note_backup(&*drive(from.store.clone()).await?).await }.await
     {

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use latchkey_admin_api::setup::is_same_store;
 use latchkey_core::data_loss::{Keys, MoveSide};
 use latchkey_core::key::identity::Identity;
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::drive;
 use latchkey_state::{Collection, Entry, StoreUrl, Swapped, Write};
@@ -51,12 +52,12 @@ async fn sees_writes(reader: &Opened, writer: &Opened) -> Result<bool, Failure> 
 /// Describes `own` as one side of a move: which of its keys and audit entries `other` lacks.
 pub(super) async fn side(own: &Opened, other: &Opened) -> Result<MoveSide, Failure> {
     let found = own.find().await?;
-    let written_at_us = found.stamp.as_ref().map_or(0, |stamp| stamp.written_at_us());
+    let written_at = found.stamp.as_ref().map_or(StoreTime(0), |stamp| stamp.written_at());
 
     // Keys that operators have deleted in `other` since the last write to `own` do not count as
     // missing there. A restore would not bring them back either.
     let driver = other.name_in_error(drive(other.store.clone())).await?;
-    let removals = other.name_in_error(removed_since(&driver, written_at_us)).await?;
+    let removals = other.name_in_error(removed_since(&driver, written_at)).await?;
     let deleted: BTreeSet<_> = removals.into_iter().filter_map(|removal| removal.subject).collect();
 
     // `Keys` is ordered from best to worst. After `SomeOnlyHere`, no page can change the result.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use latchkey_core::data_loss::{Found, Verdict, judge};
 use latchkey_core::record::placeholder::Stored;
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::decode_stored;
 use latchkey_state::{Collection, Entry};
 use serde::Serialize;
@@ -34,9 +35,10 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     let loss = loss.as_ref().map(data_loss::view);
 
     let id = stamp.as_ref().map(|stamp| format!("{:016x}", stamp.id));
-    let doubts_tokens = stamp.as_ref().is_some_and(|stamp| stamp.doubts_tokens_before_us > 0);
+    let doubts_tokens =
+        stamp.as_ref().is_some_and(|stamp| stamp.doubts_tokens_before_us > StoreTime(0));
     let created = stamp.as_ref().map(|stamp| stamp.born_us);
-    let written = stamp.as_ref().map(|stamp| stamp.written_at_us());
+    let written = stamp.as_ref().map(|stamp| stamp.written_at());
 
     let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
     let mut text = fields(&[

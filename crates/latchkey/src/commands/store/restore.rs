@@ -16,6 +16,7 @@ use latchkey_core::data_loss::{
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::placeholder::Stored;
 use latchkey_core::record::{Record, Subject};
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::duplicates::{self, Finding};
 use latchkey_core::wire::{decode_record, decode_stored};
 use latchkey_state::duplicates::Duplicate;
@@ -131,10 +132,10 @@ pub(super) async fn restore(
     }
 
     // Losses are measured in the stamp's own time, which stays ahead after the clock has gone back.
-    let at_us = stamp.at_us;
-    let written_at_us = stamp.written_at_us();
+    let backup_at = stamp.at_us;
+    let written_at = stamp.written_at();
     let tokens_before = token::all(&driver).await?;
-    let removed = to.name_in_error(removed_since(&driver, written_at_us)).await?;
+    let removed = to.name_in_error(removed_since(&driver, written_at)).await?;
     // The other store may be a trial copy, on which operators have practised.
     let distrusts_decisions = merge && !keep_decisions;
     // Servers may use a store that is not empty, and must not wait for large writes.
@@ -145,16 +146,16 @@ pub(super) async fn restore(
         Some(filling) => {
             // The empty store lacks all that has happened since the backup.
             let now = driver.moment().now;
-            stamp.record_unwitnessed(Loss::new(stamp.id, Cause::Older, at_us, now.0), now);
+            stamp.record_unwitnessed(Loss::new(stamp.id, Cause::Older, backup_at, now), now);
             to.name_in_error(filling.finish(&stamp)).await?;
         }
         None if is_own => {
-            to.name_in_error(driver.change_stamps(|present, _| present.restored(at_us))).await?
+            to.name_in_error(driver.change_stamps(|present, _| present.restored(backup_at))).await?
         }
         None => {}
     }
 
-    let reason = format!("{} keys from a backup of {}", report.keys, time(written_at_us));
+    let reason = format!("{} keys from a backup of {}", report.keys, time(written_at));
     let text = format!("Restored {reason} into {}.\n", to.url);
     let entry = AuditEntry {
         phase: Phase::Outcome,
@@ -167,7 +168,7 @@ pub(super) async fn restore(
     let losses =
         to.name_in_error(driver.stamps()).await?.into_iter().filter_map(|stamp| stamp.loss);
     let loss = losses
-        .filter(|loss| loss.until_us > at_us || !loss.acknowledged)
+        .filter(|loss| loss.until_us > backup_at || !loss.acknowledged)
         .min_by_key(|loss| loss.from_us);
     report.loss = loss.as_ref().map(data_loss::view);
     report.revoked_tokens =
@@ -194,14 +195,14 @@ async fn record_loss(driver: &Driver, backup: &StoreStamp) -> Result<(), StoreEr
 /// have deleted.
 pub(super) async fn removed_since(
     driver: &Driver,
-    since_us: u64,
+    since: StoreTime,
 ) -> Result<Vec<AuditEntry>, StoreError> {
     let mut removed = Vec::new();
     let mut before = None;
     loop {
         let mut page = driver.side_data().audit_entries().latest(before, 500).await?;
         // An audit entry's number is its time in microseconds.
-        page.retain(|(number, _)| *number >= since_us);
+        page.retain(|(number, _)| *number >= since.0);
         let Some((last, _)) = page.last() else { return Ok(removed) };
         before = Some(*last);
 

@@ -15,6 +15,7 @@ use latchkey_admin_api::{
 use latchkey_api::Named as _;
 use latchkey_api::access::{Role, TokenInfo, TokenList, TokenWarning};
 use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_core::time::StoreTime;
 use latchkey_state::{Driver, StoreError};
 use serde::Serialize;
 
@@ -179,13 +180,13 @@ async fn confirm(arguments: &StoreArguments) -> Result<(), Failure> {
     let (driver, location) = open_store::open(arguments, Absent::Tell).await?;
     let log = open_store::audit_log_to_append(&driver, arguments).await?;
 
-    let InDoubt { tokens, before_us } = in_doubt(&driver).await?;
+    let InDoubt { tokens, before: doubted_before } = in_doubt(&driver).await?;
     for token in &tokens {
         audit(&driver, &log, Action::ConfirmTokens, token).await.map_err(unavailable)?;
     }
     if !tokens.is_empty() {
         driver
-            .change_stamps(|stamp, _| stamp.confirm_tokens(before_us))
+            .change_stamps(|stamp, _| stamp.confirm_tokens(doubted_before))
             .await
             .map_err(unavailable)?;
     }
@@ -207,17 +208,18 @@ async fn confirm(arguments: &StoreArguments) -> Result<(), Failure> {
 pub(super) struct InDoubt {
     pub(super) tokens: Vec<TokenInfo>,
     /// They were all created before this time.
-    before_us: u64,
+    before: StoreTime,
 }
 
 pub(super) async fn in_doubt(driver: &Driver) -> Result<InDoubt, Failure> {
     // The *stamp*, the store's entry about itself, has the time before which tokens are distrusted,
     // or 0.
     let stamps = driver.stamps().await.map_err(unavailable)?;
-    let before_us = stamps.iter().map(|stamp| stamp.doubts_tokens_before_us).max().unwrap_or(0);
+    let before =
+        stamps.iter().map(|stamp| stamp.doubts_tokens_before_us).max().unwrap_or(StoreTime(0));
     let mut tokens = token_infos(driver).await.map_err(unavailable)?;
-    tokens.retain(|token| token.created_at_us < before_us);
-    Ok(InDoubt { tokens, before_us })
+    tokens.retain(|token| token.created_at_us < before);
+    Ok(InDoubt { tokens, before })
 }
 
 async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
@@ -240,7 +242,7 @@ async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
         role: Role::Viewer,
         may_see_bodies: false,
         namespaces: Vec::new(),
-        created_at_us: 0,
+        created_at_us: StoreTime(0),
         expires_at_us: None,
         warning: None,
     });

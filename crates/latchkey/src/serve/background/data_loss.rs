@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use latchkey_core::time::StoreTime;
 use latchkey_state::endpoint::Endpoint;
 use latchkey_state::{Driver, StoreError};
 use tracing::{error, info};
@@ -20,12 +21,12 @@ pub(super) struct WatchDataLoss {
     endpoint: Endpoint,
     health: Arc<StoreHealth>,
     /// The end of the latest loss that the log has.
-    reported_until_us: u64,
+    reported_until: StoreTime,
 }
 
 /// A loss that no operator has acknowledged.
 struct OpenLoss {
-    until_us: u64,
+    until: StoreTime,
     message: String,
 }
 
@@ -35,7 +36,7 @@ impl Task for WatchDataLoss {
             driver: context.driver.clone(),
             endpoint: context.endpoint.clone(),
             health: context.health.clone(),
-            reported_until_us: 0,
+            reported_until: StoreTime(0),
         })
     }
 
@@ -48,10 +49,10 @@ impl Task for WatchDataLoss {
         let open_loss = match &stamped {
             Err(damage @ StoreError::Damaged(_)) => {
                 // Damage has no end. With `MAX`, it is logged once.
-                Some(OpenLoss { until_us: u64::MAX, message: damage.to_string() })
+                Some(OpenLoss { until: StoreTime(u64::MAX), message: damage.to_string() })
             }
             Ok(()) | Err(_) => self.driver.last_loss().map(|loss| OpenLoss {
-                until_us: loss.until_us,
+                until: loss.until_us,
                 message: format!("{} {ADVICE}", sentence(&view(&loss))),
             }),
         };
@@ -72,8 +73,8 @@ impl WatchDataLoss {
         let losses = &self.health.losses;
         let was_open = losses.is_open.swap(open_loss.is_some(), Ordering::Relaxed);
         match open_loss {
-            Some(OpenLoss { until_us, message }) if until_us > self.reported_until_us => {
-                self.reported_until_us = until_us;
+            Some(OpenLoss { until, message }) if until > self.reported_until => {
+                self.reported_until = until;
                 error!("{message}");
                 losses.count.fetch_add(1, Ordering::Relaxed);
             }

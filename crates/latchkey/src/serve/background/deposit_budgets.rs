@@ -35,7 +35,7 @@ impl Task for DepositBudgets {
         let began = Instant::now();
         let deposited = self.endpoint.budgets().flush().await;
         // A deposit counts as two round trips to the store.
-        let on_network = 2 * Duration::from_micros(self.driver.round_trip_us());
+        let on_network = 2 * self.driver.round_trip();
         self.store_time = began.elapsed().saturating_sub(on_network);
         Ok(deposited?)
     }

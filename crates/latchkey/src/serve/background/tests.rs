@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use latchkey_admin_api::{AuditLog, GatewaySecrets, SecretFile};
-use latchkey_core::data_loss::{LARGE_JUMP_US, STEADY_US};
-use latchkey_core::time::StoreTime;
+use latchkey_core::data_loss::{LARGE_JUMP, STEADY};
+use latchkey_core::time::{StoreTime, micros};
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::{Endpoint, Tokens};
 use latchkey_state::faulty::Faulty;
@@ -209,12 +209,14 @@ async fn after_a_large_jump_the_audit_log_stays_until_the_clock_is_steady() {
     let driver = Arc::new(Driver::new(store, own_clock.clone()));
     driver.ping().await.unwrap();
     driver.side_data().audit_entries().append(vec!["an entry".to_owned()]).await.unwrap();
-    store_clock.advance(1_000 * LARGE_JUMP_US);
+    store_clock.advance(micros(1_000 * LARGE_JUMP));
     driver.ping().await.unwrap();
     let _running = start_tasks(&context(&driver), "sweep_");
-    for (passed_us, entries_left) in [(STEADY_US - 1, 1), (1, 0)] {
-        store_clock.advance(passed_us);
-        own_clock.advance(passed_us);
+    for (passed_us, entries_left) in
+        [(STEADY - Duration::from_micros(1), 1), (Duration::from_micros(1), 0)]
+    {
+        store_clock.advance(micros(passed_us));
+        own_clock.advance(micros(passed_us));
         tokio::time::sleep(SWEEP_INTERVAL * 2).await;
         assert_eq!(
             driver.side_data().audit_entries().latest(None, 10).await.unwrap().len(),

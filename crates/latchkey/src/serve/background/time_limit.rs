@@ -6,6 +6,7 @@ use std::sync::Arc;
 use latchkey_core::network::{
     PLAIN_ROUND_TRIPS, TIMEOUT_MAX_MS, TIMEOUT_MS, store_timeout_ms, timeout_needed_ms,
 };
+use latchkey_core::time::micros;
 use latchkey_state::Driver;
 use latchkey_state::endpoint::Endpoint;
 use tracing::error;
@@ -40,7 +41,7 @@ impl Task for FollowTimeLimit {
         // The set is sorted, so the store's limit follows the longest timeout of any gateway.
         limit.follow(gateways_ms.last().copied().unwrap_or(TIMEOUT_MS));
 
-        let round_trip_ms = self.driver.round_trip_us() / 1_000;
+        let round_trip_ms = micros(self.driver.round_trip()) / 1_000;
         let transfer_ms = 0;
         let needed_ms = timeout_needed_ms(PLAIN_ROUND_TRIPS, round_trip_ms, transfer_ms);
         let fits = gateways_ms.iter().all(|ms| u64::from(*ms) >= needed_ms)

@@ -1,20 +1,20 @@
 //! When certificates and tokens expire.
 
 use std::collections::BTreeMap;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use latchkey_api::access::TokenInfo;
-use latchkey_core::time::{DAY_US, SECOND_US};
+use latchkey_core::time::StoreTime;
 use latchkey_state::endpoint::Endpoint;
 
 use crate::serve::listeners::certificate::Certificate;
 
 /// An operator's token with a shorter life is meant to expire, so it gets no metric.
-const LASTING_US: u64 = 14 * DAY_US;
+const LASTING: Duration = Duration::from_hours(14 * 24);
 
 /// The end of a token that never expires. It is later than any other, so such a token replaces all
 /// others of its name, and that name gets no metric.
-const NEVER_US: u64 = u64::MAX;
+const NEVER: StoreTime = StoreTime(u64::MAX);
 
 /// The Unix time at which each certificate or token expires, by kind and name. Of several
 /// operators' tokens with one name, the one that expires last counts, as it replaces the others.
@@ -37,13 +37,13 @@ pub(super) fn all(
     }
 
     for TokenInfo { name, created_at_us, expires_at_us, .. } in tokens {
-        let end_us = expires_at_us.unwrap_or(NEVER_US);
-        if end_us.saturating_sub(created_at_us) > LASTING_US {
+        let end = expires_at_us.unwrap_or(NEVER);
+        if end.since(created_at_us) > LASTING {
             let latest_end = all.entry(("admin_token", name)).or_default();
-            *latest_end = (end_us / SECOND_US).max(*latest_end);
+            *latest_end = end.unix_s().max(*latest_end);
         }
     }
 
-    all.retain(|_, end| *end < NEVER_US / SECOND_US);
+    all.retain(|_, end| *end < NEVER.unix_s());
     all
 }

@@ -19,6 +19,7 @@ use latchkey_api::access::TokenInfo;
 use latchkey_api::overview::setup::ServerSetup;
 use latchkey_api::overview::status::{Finding, FindingKind};
 use latchkey_core::record::counter::{Counter, Counts};
+use latchkey_core::time::StoreTime;
 use latchkey_state::endpoint::{BatchResult, Endpoint, OperationKind, ResultKind};
 use latchkey_state::reports::refused_events::Refusals;
 use latchkey_state::{Driver, Space, SpaceLimit};
@@ -90,7 +91,7 @@ impl Metrics {
 
     /// All current values. If the store does not answer, its counts are missing.
     pub(super) async fn text(&self) -> String {
-        self.setup.lock().scraped_at_us = Some(self.driver.moment().now.0);
+        self.setup.lock().scraped_at_us = Some(self.driver.moment().now);
 
         let (findings, counts, stuck_counts, refusals, space, tokens) = tokio::join!(
             self.findings(),
@@ -326,12 +327,12 @@ fn write_refused_events(text: &mut Text, refusals: &Refusals) {
         last_times.insert((&*event.rule, &*event.reason), event.last_at_us);
     }
     // As above, this sample shows that the store was read.
-    last_times.insert(("", ""), 0);
-    for ((rule, reason), at_us) in last_times {
+    last_times.insert(("", ""), StoreTime(0));
+    for ((rule, reason), at) in last_times {
         text.sample(
             &families::LAST_REFUSED_EVENT,
             &[("rule", rule), ("reason", reason)],
-            at_us / 1_000_000,
+            at.unix_s(),
         );
     }
 }

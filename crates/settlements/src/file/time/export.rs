@@ -1,8 +1,10 @@
 //! Reads when the operator says that a payment provider's file was exported: `now`, or a time.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use latchkey_api::settlements::{EXPORTED_NOW, SettleChoices};
-use latchkey_core::time::{HOUR_US, SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 
 use super::cell::{DateOrder, WrittenTime};
 use super::zone::Zone;
@@ -11,7 +13,7 @@ use crate::error::FileError;
 use crate::file::words::clipped;
 
 /// A stated time that can mean more than this, in µs, is ambiguous. The longest day has 25 hours.
-const STATED_RANGE_US_MAX: u64 = 25 * HOUR_US;
+const STATED_RANGE_MAX: Duration = Duration::from_hours(25);
 
 pub(crate) fn is_exported_now(choices: &SettleChoices) -> bool {
     choices.exported_at.trim().eq_ignore_ascii_case(EXPORTED_NOW)
@@ -50,7 +52,7 @@ pub(crate) fn fix_export_time(
 
 /// `2026-03-01T13:30:00Z`.
 pub(crate) fn to_the_second(time: StoreTime) -> String {
-    instant(StoreTime(time.0 - time.0 % SECOND_US))
+    instant(StoreTime::from_unix_s(time.unix_s()))
 }
 
 fn instant(time: StoreTime) -> String {
@@ -74,7 +76,7 @@ fn stated_time(stated: &str, chosen_zone: Option<Zone>) -> Result<StoreTime, Fil
 
     let range = readings(&written, &DateOrder::ALL, &zone).into_iter().reduce(union);
     let range = range.ok_or_else(|| invalid("is not a time"))?;
-    if range.latest.since(range.earliest) > STATED_RANGE_US_MAX {
+    if range.latest.since(range.earliest) > STATED_RANGE_MAX {
         return Err(invalid("can mean several days"));
     }
     Ok(range.earliest)

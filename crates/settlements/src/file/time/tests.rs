@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use super::*;
 use crate::{Cells, encode_file};
 
@@ -15,7 +17,7 @@ fn first_range(columns: &str, lines: &[&str], time_zone: &str) -> String {
     let times = LineTimes::new(&table, &choices, NOW).unwrap();
     match times.and_then(|times| times.range(&table.lines[0])) {
         None => "none".to_owned(),
-        Some(TimeRange { earliest, latest }) if latest.since(earliest) < 1_000_000 => {
+        Some(TimeRange { earliest, latest }) if latest.since(earliest) < Duration::from_secs(1) => {
             to_the_second(earliest)
         }
         Some(range) => {
@@ -121,7 +123,8 @@ fn the_time_of_the_export_becomes_an_instant_that_is_not_in_the_future() {
             time_zone: time_zone.to_owned(),
             ..SettleChoices::default()
         };
-        fix_export_time(&mut choices, NOW.plus(7)).map(|_| choices.exported_at)
+        fix_export_time(&mut choices, NOW.plus(Duration::from_micros(7)))
+            .map(|_| choices.exported_at)
     };
     for (stated, time_zone, wanted) in [
         ("now", "", "now"),

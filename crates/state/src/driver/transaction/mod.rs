@@ -16,7 +16,7 @@
 mod basis;
 mod labels;
 
-use latchkey_core::network::WRITE_LIVES_US;
+use latchkey_core::network::WRITE_LIVES;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Reply};
 use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::{Record, State};
@@ -294,10 +294,10 @@ impl<'o> Transaction<'o> {
         }
     }
 
-    /// The write's deadline: the earliest deadline of its operations, at most [`WRITE_LIVES_US`]
+    /// The write's deadline: the earliest deadline of its operations, at most [`WRITE_LIVES`]
     /// after the decision.
     fn void_after(&self, decided_at: Moment) -> StoreTime {
-        let mut earliest = decided_at.now.plus(WRITE_LIVES_US);
+        let mut earliest = decided_at.now.plus(WRITE_LIVES);
         for operation in self.operations {
             // An operation that has already missed its deadline is not part of the write.
             if let Some(void_after) = operation.void_after()

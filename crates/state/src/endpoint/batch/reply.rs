@@ -2,6 +2,8 @@
 //!
 //! A key's *standing* tells a rejected client whether the key's request has taken effect.
 
+use std::time::Duration;
+
 use latchkey_core::data_loss::SeenStamp;
 use latchkey_core::operation::{Reply, Verdict};
 use latchkey_core::record::key_standing::KeyStanding;
@@ -113,7 +115,10 @@ impl PendingOperation {
         // an identical request. Under `on_conflict: reject`, answer 409 instead, so that a webhook
         // with the same body is sent again, and not lost. `InProgress` makes the gateway send 409.
         if self.rejects_overlap && matches!(reply, Reply::NotClaimed(Verdict::Completed(_))) {
-            reply = Reply::NotClaimed(Verdict::InProgress { age_us: 0, lease_left_us: 0 });
+            reply = Reply::NotClaimed(Verdict::InProgress {
+                age: Duration::ZERO,
+                lease_left: Duration::ZERO,
+            });
         }
 
         // Omit the stored response: a lease renewal has no use for it, and it may be too large for

@@ -155,9 +155,9 @@ fn terms() -> Terms {
     Terms {
         on_ambiguous: OnAmbiguous::Hold,
         attempts_max: 3,
-        lease_us: 15_000_000,
-        ttl_us: 60_000_000,
-        held_ttl_us: 60_000_000,
+        lease: Duration::from_secs(15),
+        ttl: Duration::from_mins(1),
+        held_ttl: Duration::from_mins(1),
         strangers: None,
         derives_key: None,
         second_person: false,
@@ -177,7 +177,7 @@ fn candidate(key: u8) -> Candidate {
 }
 
 fn operation(key: u8, event: FilterEvent) -> Operation {
-    let event = Event::Filter { void_after: NOW.plus(1_000_000), event };
+    let event = Event::Filter { void_after: NOW.plus(Duration::from_secs(1)), event };
     Operation { identity: Identity::of(&subject(key)), event }
 }
 
@@ -192,7 +192,7 @@ fn claim(key: u8, execution: u8) -> Operation {
             gateway: "edge-1".into(),
             budget: Budget::default(),
             waited: false,
-            age_us: 0,
+            age: Duration::ZERO,
             heeds_loss: false,
             has_default_loss: false,
             only_looks: false,
@@ -275,10 +275,10 @@ async fn rule_settings_outside_the_documented_limits_are_rejected() {
     };
     let day_us = 86_400_000_000;
     let wrong = [
-        Terms { lease_us: 1 << 53, ..terms() },
-        Terms { lease_us: 1, ..terms() },
-        Terms { ttl_us: 91 * day_us, ..terms() },
-        Terms { held_ttl_us: 91 * day_us, ..terms() },
+        Terms { lease: Duration::from_micros(1 << 53), ..terms() },
+        Terms { lease: Duration::from_micros(1), ..terms() },
+        Terms { ttl: Duration::from_micros(91 * day_us), ..terms() },
+        Terms { held_ttl: Duration::from_micros(91 * day_us), ..terms() },
         Terms { attempts_max: 10_001, ..terms() },
     ];
     for answer in bench.answers(&wrong.map(with)).await {
@@ -461,7 +461,7 @@ fn fail_of(claim: &Operation) -> Operation {
         fingerprint: None,
         kind: FailKind::NeverSent,
         status: None,
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: claim.subject.clone(),
         timing: Timing::InTime,
     });

@@ -33,7 +33,7 @@ fn unknown_outcome(execution: u8, fence: Fence) -> Operation {
         fingerprint: Some(candidate(1).fingerprint),
         kind: FailKind::Ambiguous,
         status: Some(503),
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: subject(1),
         timing: Timing::InTime,
     };

@@ -19,7 +19,7 @@ async fn metrics_count_claims_and_unknown_outcomes_even_if_stored_statistics_are
         fingerprint: Some(candidate(1).fingerprint),
         kind: FailKind::Ambiguous,
         status: Some(500),
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: subject(1),
         timing: Timing::InTime,
     };

@@ -6,8 +6,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use latchkey_core::time::{DAY_S, DAY_US, StoreTime};
+use latchkey_core::time::{DAY_S, StoreTime};
 use serde::{Deserialize, Serialize};
 
 use crate::statistics::{Note, ResultCount, Statistic, Who, seconds};
@@ -66,8 +67,8 @@ pub struct Example {
     pub earlier_request_ids: Vec<String>,
     /// A lower bound of how many requests with this key were rejected.
     pub count: u64,
-    /// When the last request was rejected, in µs.
-    pub last_at_us: u64,
+    /// When the last request was rejected.
+    pub last_at_us: StoreTime,
 }
 
 /// The daily request outcomes of all clients with one name, by namespace.
@@ -149,7 +150,7 @@ impl Mergeable for Histories {
 
     fn until(&self, now: StoreTime) -> StoreTime {
         let days = if self.has_rejections() { HISTORY_DAYS } else { IDLE_DAYS };
-        now.plus(days * DAY_US)
+        now.plus(Duration::from_secs(days * DAY_S))
     }
 
     /// How long changes gather in memory before they are written to the store.
@@ -195,7 +196,7 @@ impl History {
             request_id: who.request_id.clone(),
             earlier_request_ids: Vec::new(),
             count: 1,
-            last_at_us: now.0,
+            last_at_us: now,
         };
         self.insert_example(reason.position(), example);
     }
@@ -225,7 +226,8 @@ impl History {
         examples.truncate(EXAMPLES_MAX - 1);
         examples.insert(0, example);
         // The latest day comes first, and within a day the key that was rejected most often.
-        examples.sort_by_key(|example| Reverse((example.last_at_us / DAY_US, example.count)));
+        examples
+            .sort_by_key(|example| Reverse((example.last_at_us.unix_s() / DAY_S, example.count)));
     }
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
@@ -255,18 +257,19 @@ impl History {
 
         self.days.retain(|day, _| is_kept(*day));
         for examples in self.examples.values_mut() {
-            examples.retain(|example| is_kept(example.last_at_us / DAY_US));
+            examples.retain(|example| is_kept(example.last_at_us.unix_s() / DAY_S));
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
 
     #[test]
     fn a_clients_history_is_kept_for_months_only_if_it_has_rejected_requests() {
-        let days = |history: &Histories| history.until(StoreTime(0)).0 / DAY_US;
+        let days = |history: &Histories| history.until(StoreTime(0)).unix_s() / DAY_S;
         let mut history = Histories::default();
         assert_eq!(days(&history), 3);
         history

@@ -6,8 +6,10 @@
 
 mod history;
 
+use std::time::Duration;
+
 use latchkey_core::retention::strangers::KEYS_MAX_DEFAULT;
-use latchkey_core::time::{DAY_US, StoreTime};
+use latchkey_core::time::{DAY_S, StoreTime};
 
 pub use history::{Example, HISTORY_DAYS, History, IDLE_DAYS};
 
@@ -18,7 +20,7 @@ use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};
 use history::Histories;
 
-const HISTORY_US: u64 = HISTORY_DAYS * DAY_US;
+const HISTORY: Duration = Duration::from_secs(HISTORY_DAYS * DAY_S);
 
 /// Each client's daily request outcomes from all servers, including what this server has not
 /// written yet.
@@ -56,7 +58,7 @@ impl ClientReports {
                 continue;
             }
 
-            let share = Share { namespace, rule: &count.rule, lifetime_us: HISTORY_US };
+            let share = Share { namespace, rule: &count.rule, lifetime: HISTORY };
             let client = count.client.as_bytes();
             if self.rejected_clients.admit(share, client, KEYS_MAX_DEFAULT, now) {
                 self.clients
@@ -69,7 +71,7 @@ impl ClientReports {
     /// a rule takes the client from a header, an unauthenticated sender can make up any number of
     /// clients.
     fn may_have_history(&self, now: StoreTime, who: &Who) -> bool {
-        let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us: HISTORY_US };
+        let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime: HISTORY };
         let client = who.client.as_bytes();
         match who.unauthenticated {
             // The sender may be unauthenticated.

@@ -16,17 +16,17 @@ pub struct Blocked {
     pub differences: Vec<String>,
     /// How many rejected requests were retries.
     pub retries: u64,
-    /// When the last request was rejected, in µs.
-    pub last_at_us: u64,
-    /// When the key expires at the latest, in µs.
-    pub(super) until_us: u64,
+    /// When the last request was rejected.
+    pub last_at_us: StoreTime,
+    /// When the key expires at the latest.
+    pub(super) until_us: StoreTime,
 }
 
 impl Mergeable for Blocked {
     const KIND: &str = "blocked";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
-        if self.until_us < now.0 {
+        if self.until_us < now {
             // The key has expired, so the counts so far belong to an earlier use of it.
             *self = Self::default();
         }
@@ -40,7 +40,7 @@ impl Mergeable for Blocked {
     }
 
     fn until(&self, _: StoreTime) -> StoreTime {
-        StoreTime(self.until_us)
+        self.until_us
     }
 
     /// How long changes gather in memory before they are written to the store.

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use latchkey_core::time::SECOND_US;
+use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
 use crate::statistics::Width;
@@ -17,10 +17,10 @@ const BURSTS_MAX: usize = 8;
 /// Rejected requests that followed each other closely.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Burst {
-    /// When the first was rejected, in µs.
-    pub first_at_us: u64,
-    /// When the last was rejected, in µs.
-    pub last_at_us: u64,
+    /// When the first was rejected.
+    pub first_at_us: StoreTime,
+    /// When the last was rejected.
+    pub last_at_us: StoreTime,
     /// How many were rejected.
     pub requests: u64,
 }
@@ -33,15 +33,14 @@ impl Burst {
     /// Whether all its requests were rejected within `range`, which is in s.
     #[must_use]
     pub fn is_within(&self, range: &Range<u64>) -> bool {
-        range.contains(&(self.first_at_us / SECOND_US))
-            && range.contains(&(self.last_at_us / SECOND_US))
+        range.contains(&self.first_at_us.unix_s()) && range.contains(&self.last_at_us.unix_s())
     }
 
     /// Whether any of its requests may have been rejected within `range`, which is in s.
     fn overlaps(&self, range: &Range<u64>) -> bool {
         !range.is_empty()
-            && self.first_at_us / SECOND_US < range.end
-            && self.last_at_us / SECOND_US >= range.start
+            && self.first_at_us.unix_s() < range.end
+            && self.last_at_us.unix_s() >= range.start
     }
 
     fn join(&mut self, other: &Self) {
@@ -53,8 +52,8 @@ impl Burst {
 
 impl Bursts {
     /// One rejected request.
-    pub(super) fn one(at_us: u64) -> Self {
-        Self(vec![Burst { first_at_us: at_us, last_at_us: at_us, requests: 1 }])
+    pub(super) fn one(at: StoreTime) -> Self {
+        Self(vec![Burst { first_at_us: at, last_at_us: at, requests: 1 }])
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -65,7 +64,7 @@ impl Bursts {
         let mut all = [&self.0[..], &other.0[..]].concat();
         all.sort_by_key(|burst| burst.first_at_us);
 
-        let span_of = |at_us: u64| Width::TenSeconds.start(at_us / SECOND_US);
+        let span_of = |at: StoreTime| Width::TenSeconds.start(at.unix_s());
         self.0.clear();
         for burst in all {
             match self.0.last_mut() {
@@ -83,9 +82,8 @@ impl Bursts {
 
     /// Joins the two neighbours that are shortest together.
     fn join_closest(&mut self) {
-        let joined_us =
-            |index: &usize| self.0[*index].last_at_us.saturating_sub(self.0[index - 1].first_at_us);
-        if let Some(index) = (1..self.0.len()).min_by_key(joined_us) {
+        let joined = |index: &usize| self.0[*index].last_at_us.since(self.0[index - 1].first_at_us);
+        if let Some(index) = (1..self.0.len()).min_by_key(joined) {
             let later = self.0.remove(index);
             self.0[index - 1].join(&later);
         }
@@ -95,11 +93,16 @@ impl Bursts {
     ///
     /// The key has had `total` rejections until `last_at_us`. Version 0.9.0 stored no bursts, so
     /// the rejections that it has counted can be of any earlier time.
-    pub(super) fn during(&self, range: &Range<u64>, total: u64, last_at_us: u64) -> Option<Burst> {
+    pub(super) fn during(
+        &self,
+        range: &Range<u64>,
+        total: u64,
+        last_at: StoreTime,
+    ) -> Option<Burst> {
         let dated: u64 = self.0.iter().map(|burst| burst.requests).sum();
         let undated = Burst {
-            first_at_us: 0,
-            last_at_us: self.0.first().map_or(last_at_us, |first| first.first_at_us),
+            first_at_us: StoreTime(0),
+            last_at_us: self.0.first().map_or(last_at, |first| first.first_at_us),
             requests: total.saturating_sub(dated),
         };
 
@@ -119,17 +122,24 @@ impl Bursts {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::time::SECOND;
+    use latchkey_core::time::micros;
+
     use super::*;
 
     /// The number of rejections within `range`, and whether it is exact.
     fn count(times_s: &[u64], undated: u64, range: Range<u64>) -> Option<(u64, bool)> {
         let mut bursts = Bursts::default();
         for at_s in times_s {
-            bursts.add(&Bursts::one(at_s * SECOND_US));
+            bursts.add(&Bursts::one(StoreTime::from_unix_s(*at_s)));
         }
         assert!(bursts.0.len() <= BURSTS_MAX);
 
-        let burst = bursts.during(&range, times_s.len() as u64 + undated, 500 * SECOND_US)?;
+        let burst = bursts.during(
+            &range,
+            times_s.len() as u64 + undated,
+            StoreTime(micros(500 * SECOND)),
+        )?;
         Some((burst.requests, burst.is_within(&range)))
     }
 

@@ -8,9 +8,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
 use super::bursts::{Burst, Bursts};
@@ -23,7 +24,7 @@ pub const CLASHES_MAX: usize = 512;
 
 /// A key stays in the list of recent conflicts as long as the statistics that count its rejections
 /// are kept.
-const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
+const KEPT: Duration = Duration::from_secs(Width::Minute.kept_s());
 
 /// A key that was rejected recently.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,8 +47,8 @@ pub struct Clash {
     pub mismatches: u64,
     /// How often the key's request may have run twice.
     pub duplicates: u64,
-    /// When the key was last rejected, in µs.
-    pub last_at_us: u64,
+    /// When the key was last rejected.
+    pub last_at_us: StoreTime,
     /// When the conflicts and mismatches were.
     #[serde(skip_serializing_if = "Bursts::is_empty")]
     pub bursts: Bursts,
@@ -109,14 +110,14 @@ impl Mergeable for Clashes {
     const KIND: &str = "clashes";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
-        self.0.retain(|_, clash| now.since(StoreTime(clash.last_at_us)) <= KEPT_US);
+        self.0.retain(|_, clash| now.since(clash.last_at_us) <= KEPT);
         for (identity, clash) in &later.0 {
             self.put(identity.clone(), clash.clone());
         }
     }
 
     fn until(&self, now: StoreTime) -> StoreTime {
-        now.plus(KEPT_US)
+        now.plus(KEPT)
     }
 
     fn delay_s(&self) -> u64 {
@@ -127,6 +128,8 @@ impl Mergeable for Clashes {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::time::micros;
+
     use super::*;
 
     fn identity(number: u16) -> Identity {
@@ -136,7 +139,7 @@ mod tests {
     }
 
     fn conflict(last_at_us: u64) -> Clash {
-        Clash { conflicts: 1, last_at_us, ..Clash::default() }
+        Clash { conflicts: 1, last_at_us: StoreTime(last_at_us), ..Clash::default() }
     }
 
     #[test]
@@ -160,7 +163,7 @@ mod tests {
     fn old_entries_expire_from_the_list_of_key_conflicts() {
         let mut clashes = Clashes::default();
         clashes.add(identity(1), conflict(10));
-        for (now, left) in [(10 + KEPT_US, 1), (11 + KEPT_US, 0)] {
+        for (now, left) in [(10 + micros(KEPT), 1), (11 + micros(KEPT), 0)] {
             clashes.merge(&Clashes::default(), StoreTime(now));
             assert_eq!(clashes.0.len(), left);
         }

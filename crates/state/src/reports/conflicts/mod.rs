@@ -9,6 +9,8 @@ mod blocked;
 mod bursts;
 mod clashes;
 
+use std::time::Duration;
+
 use latchkey_core::key::identity::Identity;
 use latchkey_core::time::StoreTime;
 
@@ -59,14 +61,14 @@ impl Conflicts {
         }
     }
 
-    /// Whether a key's rejection count may be stored for `lifetime_us`. Unauthenticated senders'
+    /// Whether a key's rejection count may be stored for `lifetime`. Unauthenticated senders'
     /// keys have a quota, in which this call takes a place.
     fn may_count_for_key(
         &self,
         now: StoreTime,
         what: Statistic,
         who: &Who,
-        lifetime_us: u64,
+        lifetime: Duration,
     ) -> bool {
         let Some(limits) = who.unauthenticated else { return true };
 
@@ -77,7 +79,7 @@ impl Conflicts {
             return true;
         }
 
-        let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us };
+        let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime };
         self.unauthenticated_quota.admit(share, &who.identity.0, limits.keys_max, now)
     }
 
@@ -88,15 +90,15 @@ impl Conflicts {
         // Keep the count as long as the key. A key that is held for an unknown outcome has its own
         // retention.
         let is_held = matches!(what, Statistic::Held | Statistic::Asking);
-        let lifetime_us = if is_held { who.held_ttl_us } else { who.ttl_us };
+        let lifetime = if is_held { who.held_ttl } else { who.ttl };
 
-        if self.may_count_for_key(now, what, who, lifetime_us) {
+        if self.may_count_for_key(now, what, who, lifetime) {
             let rejection = Blocked {
                 mismatches: u64::from(is_mismatch),
                 differences: who.differences.clone(),
                 retries: u64::from(!is_mismatch),
-                last_at_us: now.0,
-                until_us: now.plus(lifetime_us).0,
+                last_at_us: now,
+                until_us: now.plus(lifetime),
             };
             self.keys.add(&who.identity.0, now, |blocked| blocked.merge(&rejection, now));
         }
@@ -118,8 +120,8 @@ impl Conflicts {
                 conflicts: u64::from(!is_mismatch),
                 mismatches: u64::from(is_mismatch),
                 duplicates: 0,
-                last_at_us: now.0,
-                bursts: Bursts::one(now.0),
+                last_at_us: now,
+                bursts: Bursts::one(now),
             };
             self.clashes.add(ONLY_LIST, now, |clashes| clashes.add(who.identity, clash));
         }
@@ -127,9 +129,16 @@ impl Conflicts {
 
     fn note_duplicate(&self, now: StoreTime, incident: &Incident) {
         let Incident { identity, namespace, rule, client, label, .. } = incident.clone();
-        let last_at_us = now.0;
-        let clash =
-            Clash { namespace, rule, client, label, duplicates: 1, last_at_us, ..Clash::default() };
+
+        let clash = Clash {
+            namespace,
+            rule,
+            client,
+            label,
+            duplicates: 1,
+            last_at_us: now,
+            ..Clash::default()
+        };
         self.clashes.add(ONLY_LIST, now, |clashes| clashes.add(identity, clash));
     }
 

@@ -3,15 +3,16 @@
 //!
 //! A rule in observe mode lets every request pass, and its gateway reports each one to the server
 //! as an `Observation`. For each client and request content, the server stores the latest request.
-//! If the same content comes again within [`ALIKE_US`], and the two requests share no key, the
+//! If the same content comes again within [`ALIKE`], and the two requests share no key, the
 //! later one is listed for operators as a likely retry.
 
 use std::collections::BTreeMap;
 
 use latchkey_core::hex;
 use latchkey_core::key::identity::framed_digest;
-use latchkey_core::observe::{ALIKE_US, RecentRequest};
+use latchkey_core::observe::{ALIKE, RecentRequest};
 use latchkey_core::record::Strangers;
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observation;
 
 use super::list::{Listed, What};
@@ -59,7 +60,7 @@ pub(super) async fn store_and_find_retries(
     let (row_names, groups): (Vec<_>, Vec<_>) = by_content.into_iter().unzip();
 
     let table = Table::<RecentRequest>::new(driver.side_data(), Collection::Observed);
-    let kept = Kept::Until(tally.now.plus(ALIKE_US));
+    let kept = Kept::Until(tally.now.plus(ALIKE));
     let compare_group = |index: usize, mut latest: Option<RecentRequest>, _| {
         let retries = find_retries(tally, &groups[index], &mut latest);
         (latest.map(|latest| RowChange::Put(latest, kept)), retries)
@@ -93,7 +94,7 @@ fn group_by_content<'a>(
         }
 
         let request = RecentRequest {
-            at_us: tally.now.0.saturating_sub(observation.ago_us),
+            at_us: StoreTime(tally.now.0.saturating_sub(observation.ago_us)),
             request_id: observation.request_id.clone(),
             key: key.map(hex::encode),
         };
@@ -110,8 +111,7 @@ fn take_place_in_quota(tally: &Tally<'_>, observation: &Observation, content: &[
     // authenticated.
     let Some(limits) = observation.strangers.map(Strangers::from) else { return true };
 
-    let share =
-        Share { namespace: tally.namespace, rule: &observation.rule, lifetime_us: ALIKE_US };
+    let share = Share { namespace: tally.namespace, rule: &observation.rule, lifetime: ALIKE };
     tally.lists.unauthenticated_quota.admit(share, content, limits.keys_max, tally.now)
 }
 

@@ -3,8 +3,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,7 @@ use crate::statistics::Width;
 use crate::tables::buffered::Mergeable;
 
 /// A finding of observe mode is kept as long as the statistics that count it.
-const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
+const KEPT: Duration = Duration::from_secs(Width::Minute.kept_s());
 
 /// The most findings of observe mode in one list: a few screens of them. A full list evicts its
 /// oldest finding.
@@ -24,8 +25,8 @@ pub(super) trait ListEntry: Clone + Serialize + DeserializeOwned {
     /// [`Mergeable::KIND`].
     const KIND: &str;
 
-    /// When this finding of observe mode was last reported, in µs.
-    fn last_at_us(&self) -> u64;
+    /// When this finding of observe mode was last reported.
+    fn last_at(&self) -> StoreTime;
 
     /// Combines this finding of observe mode with a `later` occurrence of the same finding.
     fn merged_with(self, later: Self) -> Self;
@@ -61,15 +62,13 @@ impl<T: ListEntry> LatestList<T> {
 
     pub(super) fn into_latest_first(self) -> Vec<T> {
         let mut entries: Vec<_> = self.0.into_values().collect();
-        entries.sort_by_key(|entry| Reverse(entry.last_at_us()));
+        entries.sort_by_key(|entry| Reverse(entry.last_at()));
         entries
     }
 
     fn key_to_evict(&self) -> Option<String> {
-        let (key, _) = self
-            .0
-            .iter()
-            .min_by_key(|(_, entry)| (!entry.is_low_priority(), entry.last_at_us()))?;
+        let (key, _) =
+            self.0.iter().min_by_key(|(_, entry)| (!entry.is_low_priority(), entry.last_at()))?;
         Some(key.clone())
     }
 }
@@ -78,14 +77,14 @@ impl<T: ListEntry> Mergeable for LatestList<T> {
     const KIND: &'static str = T::KIND;
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
-        self.0.retain(|_, entry| now.since(StoreTime(entry.last_at_us())) <= KEPT_US);
+        self.0.retain(|_, entry| now.since(entry.last_at()) <= KEPT);
         for (key, entry) in &later.0 {
             self.put(key.clone(), entry.clone());
         }
     }
 
     fn until(&self, now: StoreTime) -> StoreTime {
-        now.plus(KEPT_US)
+        now.plus(KEPT)
     }
 
     fn delay_s(&self) -> u64 {

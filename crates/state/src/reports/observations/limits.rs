@@ -4,6 +4,7 @@
 use latchkey_core::hex;
 use latchkey_core::key::identity::framed_digest;
 use latchkey_core::observe::Exceeded;
+use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
 use super::latest::{LatestList, ListEntry};
@@ -23,8 +24,8 @@ pub struct OverLimit {
     pub exceeded: Exceeded,
     /// How many requests there were.
     pub count: u64,
-    /// When the last one was reported, in µs.
-    pub last_at_us: u64,
+    /// When the last one was reported.
+    pub last_at_us: StoreTime,
 }
 
 pub(super) type LimitList = LatestList<OverLimit>;
@@ -46,7 +47,7 @@ impl OverLimit {
 impl ListEntry for OverLimit {
     const KIND: &str = "observed limits";
 
-    fn last_at_us(&self) -> u64 {
+    fn last_at(&self) -> StoreTime {
         self.last_at_us
     }
 

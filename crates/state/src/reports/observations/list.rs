@@ -67,8 +67,8 @@ pub struct Listed {
     /// request would have run, or if that is unknown.
     #[serde(default)]
     pub code: String,
-    /// When this finding of observe mode last occurred, in µs.
-    pub last_at_us: u64,
+    /// When this finding of observe mode last occurred.
+    pub last_at_us: StoreTime,
 }
 
 impl Listed {
@@ -88,7 +88,7 @@ impl Listed {
             resent: false,
             count: 1,
             withdrawn: 0,
-            last_at_us: now.0,
+            last_at_us: now,
         }
     }
 
@@ -184,7 +184,7 @@ impl List {
 impl ListEntry for Listed {
     const KIND: &str = "observations";
 
-    fn last_at_us(&self) -> u64 {
+    fn last_at(&self) -> StoreTime {
         self.last_at_us
     }
 

@@ -15,6 +15,7 @@ mod tally;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::journal::ObservedRun;
@@ -134,7 +135,7 @@ impl Observations {
         for (observation, run) in reported.observations {
             if let Some(mut run) = run {
                 tally.add_response(&run);
-                run.move_to_store_clock(now, observation.ago_us);
+                run.move_to_store_clock(now, Duration::from_micros(observation.ago_us));
                 let identity = Identity::of(&run.claim.subject);
                 tally.add_observation(&observation, Some((identity, &run.claim.subject)));
                 runs.push((identity, run));

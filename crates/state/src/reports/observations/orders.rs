@@ -27,8 +27,8 @@ pub struct ListedOrder {
     pub payments: u64,
     /// The ids of the order's first payments, the earliest first.
     pub request_ids: Vec<String>,
-    /// When the last payment was found, in µs.
-    pub last_at_us: u64,
+    /// When the last payment was found.
+    pub last_at_us: StoreTime,
 }
 
 /// The orders that were paid twice. They have their own list, so that no other finding of observe
@@ -64,14 +64,14 @@ impl ListedOrder {
 
         let Subject { namespace, rule, client, label, .. } = record.subject.clone();
         let payments = record.payments() as u64;
-        Self { namespace, rule, client, order: label, payments, request_ids, last_at_us: now.0 }
+        Self { namespace, rule, client, order: label, payments, request_ids, last_at_us: now }
     }
 }
 
 impl ListEntry for ListedOrder {
     const KIND: &str = "orders paid twice";
 
-    fn last_at_us(&self) -> u64 {
+    fn last_at(&self) -> StoreTime {
         self.last_at_us
     }
 

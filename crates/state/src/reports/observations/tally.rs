@@ -6,6 +6,7 @@
 //! prevented". Reports arrive in any order, so a later report can replace a request's forecast.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use latchkey_core::budget::{Budget, Limits};
 use latchkey_core::hex;
@@ -13,7 +14,7 @@ use latchkey_core::http::problem::Kind;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::journal::{CannotTell, ObservedRun};
 use latchkey_core::record::{ExecutionId, Record, Subject};
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::StoreTime;
 use latchkey_core::transition::duplicates::Cause;
 use latchkey_core::transition::observed::{Answer, Finding, Forecast, News};
 use latchkey_core::wire::state_v1::Observation;
@@ -110,7 +111,7 @@ impl<'a> Tally<'a> {
                 request_id: observation.request_id.clone(),
                 exceeded: excess.clone().into(),
                 count: 1,
-                last_at_us: self.now.0,
+                last_at_us: self.now,
             };
             self.lists.limits.add(ONLY_LIST, self.now, |list| list.put(listed.entry_key(), listed));
         }
@@ -330,9 +331,9 @@ impl<'a> Tally<'a> {
     /// Counts a retry against the retry budget named `account`. Returns whether the retry is within
     /// the number that this budget always allows.
     fn admit_retry(&self, execution: ExecutionId, account: &str, limits: Limits) -> bool {
-        let lifetime_us = u64::from(limits.window_s) * SECOND_US;
+        let lifetime = Duration::from_secs(limits.window_s.into());
         // A quota is identified by its `rule`, so the account's name goes there.
-        let share = Share { namespace: self.namespace, rule: account, lifetime_us };
+        let share = Share { namespace: self.namespace, rule: account, lifetime };
 
         let guaranteed = limits.min_per_s.saturating_mul(limits.window_s);
         self.lists.retries.admit(share, &execution.0, guaranteed, self.now)
@@ -361,8 +362,8 @@ impl<'a> Tally<'a> {
             upstream_key: if subject.is_order() { key } else { String::new() },
             request_id,
             earlier_request_id: None,
-            created_at_us: created_at.0,
-            at_us: at.0,
+            created_at_us: created_at,
+            at_us: at,
             // An observed request was granted no fencing token, so its time tells it apart.
             fence: at.0,
             cause,

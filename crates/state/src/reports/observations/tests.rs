@@ -9,7 +9,7 @@ use latchkey_core::record::order::OrderDigest;
 use latchkey_core::record::{
     ExecutionId, FinalKind, OnAmbiguous, Redirect, Sealed, Subject, SubjectKind, Terms,
 };
-use latchkey_core::time::{SECOND_US, StoreTime};
+use latchkey_core::time::{SECOND_US, StoreTime, micros};
 
 use super::*;
 use crate::StoreClock;
@@ -32,9 +32,9 @@ fn run(address: u8) -> ObservedRun {
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 30,
-            lease_us: 15 * SECOND_US,
-            ttl_us: 60 * SECOND_US,
-            held_ttl_us: 60 * SECOND_US,
+            lease: Duration::from_secs(15),
+            ttl: Duration::from_mins(1),
+            held_ttl: Duration::from_mins(1),
             strangers: None,
             derives_key: None,
             second_person: false,
@@ -51,7 +51,7 @@ fn run(address: u8) -> ObservedRun {
         gateway: String::new(),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,
@@ -77,13 +77,13 @@ fn earlier(age_s: u64, run: ObservedRun) -> ObservedRun {
 }
 
 fn unanswered(run: ObservedRun) -> ObservedRun {
-    ObservedRun { result: Err(Fail::observed(FailKind::Ambiguous, None, 0)), ..run }
+    ObservedRun { result: Err(Fail::observed(FailKind::Ambiguous, None, Duration::ZERO)), ..run }
 }
 
 fn reported(run: ObservedRun) -> Reported {
     let observation = Observation {
         rule: "payments".to_owned(),
-        ago_us: NOW.since(run.ended_at),
+        ago_us: micros(NOW.since(run.ended_at)),
         resent: run.is_resent,
         ..Observation::default()
     };

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use latchkey_core::record::counter::{Counter, Counts};
-use latchkey_core::time::StoreTime;
+use latchkey_core::time::{StoreTime, micros};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -34,7 +34,7 @@ use self::scans::{Scan, Scans};
 use self::settings::Settings;
 use super::network::TimeLimit;
 use super::risks::{Risks, StoreRisk};
-use super::{KEPT_LONGER_US, STEP_BYTES, Step};
+use super::{KEPT_LONGER, STEP_BYTES, Step};
 use crate::{
     Addition, Answers, Collection, Cursor, Dropped, Entry, Inventory, Kept, Name, Page, Space,
     Store, StoreError, StoreUrl, SwapResult, Value, Version, Write,
@@ -231,7 +231,7 @@ impl Store for PostgresStore {
         let statement = || Statement {
             text: delete.clone(),
             parameters: vec![
-                parameter(KEPT_LONGER_US.cast_signed(), Type::INT8),
+                parameter(micros(KEPT_LONGER).cast_signed(), Type::INT8),
                 parameter(i64::try_from(limit).unwrap_or(i64::MAX), Type::INT8),
                 parameter(start_us, Type::INT8),
             ],

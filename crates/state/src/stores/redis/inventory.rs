@@ -1,11 +1,11 @@
 //! Scans all entries that Latchkey has in Redis, page by page, as for a backup.
 
 use async_trait::async_trait;
-use latchkey_core::time::StoreTime;
+use latchkey_core::time::{StoreTime, micros};
 use redis::Value as Reply;
 
 use super::{RedisStore, keys, script, shard_of};
-use crate::stores::{KEPT_LONGER_US, STEP_BYTES};
+use crate::stores::{KEPT_LONGER, STEP_BYTES};
 use crate::{Collection, Cursor, Entry, Inventory, Kept, Page, Store as _, StoreError};
 
 /// Returns each key's value, and when it expires in ms, or [`NEVER_EXPIRES`]. Redis 6.2 has no
@@ -83,5 +83,5 @@ fn kept(expires_ms: u64) -> Kept {
         return Kept::Listed;
     }
     // Redis keeps an entry for a margin beyond its expiry time, so take that margin off again.
-    Kept::Until(StoreTime(expires_ms.saturating_mul(1_000).saturating_sub(KEPT_LONGER_US)))
+    Kept::Until(StoreTime(expires_ms.saturating_mul(1_000).saturating_sub(micros(KEPT_LONGER))))
 }

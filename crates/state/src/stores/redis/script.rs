@@ -12,7 +12,7 @@ use redis::{Cmd, ErrorKind, RedisResult, Script, ServerErrorKind, Value as Reply
 
 use super::connection::Connection;
 use super::keys;
-use crate::stores::KEPT_LONGER_US;
+use crate::stores::KEPT_LONGER;
 use crate::{
     Addition, Answers, Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value,
     Version, Write,
@@ -144,7 +144,7 @@ fn encode_value(value: &Value) -> Vec<u8> {
 
 /// When Redis may drop an entry that expires at `end`, in ms.
 fn dropped_at_ms(end: StoreTime) -> String {
-    end.plus(KEPT_LONGER_US).0.div_ceil(1000).to_string()
+    end.plus(KEPT_LONGER).0.div_ceil(1000).to_string()
 }
 
 /// Parses the Lua script's reply to a call with `write_count` writes: the time in s and µs, then a

@@ -12,7 +12,7 @@ use rusqlite::{Connection, TransactionBehavior, ffi};
 use super::rows::Rows;
 use super::schema::{has_small_pages, use_large_cache};
 use super::space::{Admission, Allowance};
-use crate::stores::KEPT_LONGER_US;
+use crate::stores::KEPT_LONGER;
 use crate::stores::clock::wall_time;
 use crate::{Addition, Change, Collection, Dropped, StoreError, Swapped, Write};
 
@@ -92,7 +92,7 @@ impl Transactions {
         let transaction =
             self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
         let rows = Rows { connection: &transaction, has_small_pages: self.has_small_pages };
-        let dropped = rows.delete_ended(wall_time().0.saturating_sub(KEPT_LONGER_US), limit)?;
+        let dropped = rows.delete_ended(wall_time().minus(KEPT_LONGER).0, limit)?;
         transaction.commit()?;
         Ok(dropped)
     }

@@ -8,7 +8,7 @@ use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Reply};
 use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, Sealed, Subject, Terms};
-use latchkey_core::time::DAY_US;
+use latchkey_core::time::DAY;
 use latchkey_state::Driver;
 use latchkey_state::open::drive;
 use rusqlite::Connection;
@@ -45,9 +45,9 @@ pub(super) fn new_claim() -> Claim {
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 3,
-            lease_us: DAY_US,
-            ttl_us: DAY_US,
-            held_ttl_us: 30 * DAY_US,
+            lease_us: DAY,
+            ttl_us: DAY,
+            held_ttl_us: 30 * DAY,
             strangers: None,
             derives_key: None,
             second_person: false,

@@ -12,7 +12,7 @@ use crate::app::widgets::badges::Badge;
 use crate::app::widgets::live::live;
 use crate::app::widgets::times::with_local_times;
 use crate::logic::actions::results_file;
-use crate::logic::keys::results::{doubt_ends_at_us, groups};
+use crate::logic::keys::results::{doubt_ends_at, groups};
 use crate::logic::route::Route;
 use crate::logic::{time, words};
 
@@ -98,7 +98,7 @@ fn Results(
 
 /// Some doubts end by themselves after a wait. Any other needs an operator's decision.
 fn needs_operator(result: &Operated) -> bool {
-    !result.doubts.is_empty() && doubt_ends_at_us(result).is_none()
+    !result.doubts.is_empty() && doubt_ends_at(result).is_none()
 }
 
 /// One line for a `group` of equal results.
@@ -128,8 +128,8 @@ fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
 /// The text for a `group` that begins with `first`: how long to wait, the doubts, or the server's
 /// detail.
 fn explanation(app: App, first: &Operated, group: &[&Operated]) -> AnyView {
-    if let Some(at_us) = group.iter().copied().filter_map(doubt_ends_at_us).max() {
-        let wait = move || time::wait(at_us, app.store_now());
+    if let Some(at) = group.iter().copied().filter_map(doubt_ends_at).max() {
+        let wait = move || time::wait(at, app.store_now());
         return view! {
             <p>
                 "Your service may still be working. "{live(wait)}

@@ -16,7 +16,7 @@ pub(super) fn valid_days(text: &str) -> Option<u32> {
 pub(super) fn fields(keys: &[KeySummary], days: RwSignal<String>) -> AnyView {
     let first_expiry = keys.iter().filter(|key| key.stuck).map(|key| key.expires_at_us).min();
     let which = if keys.len() == 1 { "The key" } else { "The first of these keys" };
-    let expiry = first_expiry.map(|at_us| format!("{which} expires on {}. ", date_and_time(at_us)));
+    let expiry = first_expiry.map(|at| format!("{which} expires on {}. ", date_and_time(at)));
 
     view! {
         <p>

@@ -21,6 +21,7 @@ use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::operations::{Operated, OperationOutcome, Proposal, Selected};
 use latchkey_api::keys::retention::KEEP_DAYS_DEFAULT;
 use latchkey_api::keys::{KeyDetail, KeySummary};
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -59,7 +60,7 @@ pub(crate) struct Acting {
     /// Whether to change keys whose request is still running, too.
     force: RwSignal<bool>,
     /// A release has the keys whose wait had ended by this time, in µs on the store's clock.
-    waits_ended_by_us: RwSignal<u64>,
+    waits_ended_by: RwSignal<StoreTime>,
     /// The status and the response that a resolve records.
     supplied: Supplied,
     /// For how many days to keep the keys.
@@ -89,7 +90,7 @@ impl Acting {
             busy: RwSignal::new(false),
             reason: RwSignal::default(),
             force: RwSignal::default(),
-            waits_ended_by_us: RwSignal::default(),
+            waits_ended_by: RwSignal::default(),
             supplied: Supplied::new("200"),
             days: RwSignal::default(),
             overrides: RwSignal::default(),
@@ -208,7 +209,7 @@ impl Acting {
                 return vec![Selected::of(key)];
             }
             let to_send =
-                self.task.get().keys_to_send(keys, self.force.get(), self.waits_ended_by_us.get());
+                self.task.get().keys_to_send(keys, self.force.get(), self.waits_ended_by.get());
             to_send.into_iter().map(Selected::of).collect()
         })
     }

@@ -1,6 +1,8 @@
 //! Follows the clock in the dialog that changes keys. The dialog shows its keys as they were when
 //! it opened, but the time for which a service may still work on them ends meanwhile.
 
+use std::time::Duration;
+
 use latchkey_api::keys::KeySummary;
 use leptos::prelude::*;
 
@@ -11,7 +13,7 @@ use crate::logic::actions::has_waited;
 use crate::logic::words;
 
 /// The page's clock can be a little ahead of the store's, which decides.
-const CLOCK_MARGIN_US: u64 = 1_000_000;
+const CLOCK_MARGIN: Duration = Duration::from_secs(1);
 
 /// A button that adds the keys whose wait has ended to a release.
 ///
@@ -24,14 +26,14 @@ pub(super) fn EndedWaits(
     to_send: Memo<usize>,
 ) -> impl IntoView {
     let acting = app.acting;
-    let now_us = move || app.store_now().saturating_sub(CLOCK_MARGIN_US);
-    let add_keys = move || acting.waits_ended_by_us.set(untrack(now_us));
+    let now = move || app.store_now().minus(CLOCK_MARGIN);
+    let add_keys = move || acting.waits_ended_by.set(untrack(now));
     // You may have selected the keys long before you opened the dialog.
     add_keys();
 
     let have_all_waited = move || {
-        let now_us = now_us();
-        acting.keys.with(|keys| keys.iter().all(|key| has_waited(key, now_us)))
+        let now = now();
+        acting.keys.with(|keys| keys.iter().all(|key| has_waited(key, now)))
     };
     on_change(have_all_waited, move || {
         if to_send.get_untracked() == 0 {
@@ -41,7 +43,7 @@ pub(super) fn EndedWaits(
     });
 
     let ready = move |keys: &Vec<KeySummary>| {
-        acting.task.get().keys_to_send(keys, acting.force.get(), now_us()).len()
+        acting.task.get().keys_to_send(keys, acting.force.get(), now()).len()
     };
     let left_out = Memo::new(move |_| acting.keys.with(ready).saturating_sub(to_send.get()));
 

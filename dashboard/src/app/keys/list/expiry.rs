@@ -39,10 +39,10 @@ pub(super) fn ExpiringKeys(page: Page) -> impl IntoView {
 }
 
 fn expiring_keys(page: Page) -> Vec<KeySummary> {
-    let now_us = page.app.store_now();
+    let now = page.app.store_now();
     let mut keys = Vec::new();
     for row in page.rows.list.get() {
-        if row.key.with(|key| key.expiry_warning(now_us).is_some()) {
+        if row.key.with(|key| key.expiry_warning(now).is_some()) {
             keys.push(row.key.get());
         }
     }

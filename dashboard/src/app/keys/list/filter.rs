@@ -1,6 +1,8 @@
 //! The form that filters the list of keys, and the buttons that remove a filter. Each choice shows
 //! how many keys it has.
 
+use std::time::Duration;
+
 use latchkey_api::Named as _;
 use latchkey_api::keys::list::{Group, Groups};
 use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause, KeyQuery};
@@ -31,7 +33,7 @@ const AGES: [(&str, &str); 5] = [
 const ANONYMOUS: &str = "(anonymous)";
 
 /// "Until" includes its whole second.
-const REST_OF_SECOND_US: u64 = 999_999;
+const REST_OF_SECOND: Duration = Duration::from_micros(999_999);
 
 /// The form.
 #[component]
@@ -142,7 +144,7 @@ fn AttemptFilters(page: Page) -> impl IntoView {
             kind=Input::Time
             get=|query| query.until_us.map(dom::local_time)
             set=|query, text| {
-                query.until_us = dom::parse_time(&text).map(|at_us| at_us + REST_OF_SECOND_US);
+                query.until_us = dom::parse_time(&text).map(|at| at.plus(REST_OF_SECOND));
             }
         />
     }

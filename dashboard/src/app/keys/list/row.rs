@@ -135,7 +135,7 @@ fn cells(page: Page, key: &KeySummary) -> AnyView {
             {proposed}
             {expiry_warning(page, key)}
         </td>
-        <td class="number" data-label="Age"><Age app at_us=key.created_at_us /></td>
+        <td class="number" data-label="Age"><Age app at=key.created_at_us /></td>
         <td class="number" data-label="Attempts">
             {format!("{} of {}", key.sent, key.attempts_max)}
         </td>

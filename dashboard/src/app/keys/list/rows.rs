@@ -2,6 +2,7 @@
 //! separately.
 
 use latchkey_api::keys::KeySummary;
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use crate::app::browser::dom;
@@ -90,6 +91,6 @@ fn update_or_create(before: &[Row], key: KeySummary) -> Row {
 /// does not show that, so it must not redraw the row.
 fn without_lease(key: KeySummary) -> KeySummary {
     // Each renewal moves the expiry too. Only that of stuck keys is shown.
-    let expires_at_us = if key.stuck { key.expires_at_us } else { 0 };
-    KeySummary { lease_left_us: None, expires_at_us, ..key }
+    let expires_at = if key.stuck { key.expires_at_us } else { StoreTime(0) };
+    KeySummary { lease_left_us: None, expires_at_us: expires_at, ..key }
 }

@@ -37,7 +37,7 @@ pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
     let cause = cause(detail).map(|cause| {
         view! {
             <p class="why">
-                {cause}" "<span class="faint"><Ago app=page.app at_us=key.changed_at_us /></span>
+                {cause}" "<span class="faint"><Ago app=page.app at=key.changed_at_us /></span>
             </p>
         }
     });
@@ -95,8 +95,8 @@ fn cause(detail: &KeyDetail) -> Option<String> {
 /// For a session, which runs one request at a time: a countdown until its next request can run, if
 /// nobody has seen the last one end.
 fn frees_itself(page: Page, detail: &KeyDetail) -> Option<AnyView> {
-    let at_us = detail.summary.frees_itself_at_us?;
-    let text = move || match time::left(at_us, page.app.store_now()) {
+    let at = detail.summary.frees_itself_at_us?;
+    let text = move || match time::left(at, page.app.store_now()) {
         Some(left) => format!("Frees itself in {left}."),
         None => "The session is free again.".to_owned(),
     };
@@ -107,7 +107,7 @@ fn frees_itself(page: Page, detail: &KeyDetail) -> Option<AnyView> {
 /// Says that the request has timed out, but its gateway still listens for the service's late
 /// answer, which would decide the key. Nothing if no gateway listens.
 fn listening(page: Page, detail: &KeyDetail) -> Option<AnyView> {
-    let until_us = detail.summary.listening_until_us?;
+    let until = detail.summary.listening_until_us?;
     let is_doubt = detail.doubts.all().iter().any(|doubt| doubt.kind == DoubtKind::StillWorking);
     let text = move || {
         if is_doubt {
@@ -116,10 +116,7 @@ fn listening(page: Page, detail: &KeyDetail) -> Option<AnyView> {
                     without you."
                 .to_owned();
         }
-        format!(
-            "{STILL_LISTENING} {}",
-            time::wait(until_us, page.app.store_now()).unwrap_or_default()
-        )
+        format!("{STILL_LISTENING} {}", time::wait(until, page.app.store_now()).unwrap_or_default())
     };
 
     Some(view! { <p id="listening">{live(text)}</p> }.into_any())

@@ -1,6 +1,7 @@
 //! The rarely needed details on a key's page, such as its rule, gateway, attempts and expiry.
 
 use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
+use latchkey_api::time::StoreTime;
 use leptos::prelude::*;
 
 use super::expiry::KeepButton;
@@ -31,8 +32,8 @@ pub(super) fn facts(page: Page, detail: &KeyDetail) -> AnyView {
             {fact("Attempts", text(&format!("{} of {}", key.sent, key.attempts_max)))}
             {status}
             {lease(page, key).map(|lease| fact("Until its gateway counts as lost", lease))}
-            {fact("First seen", view! { <Ago app at_us=key.created_at_us /> }.into_any())}
-            {fact("Last change", view! { <Ago app at_us=key.changed_at_us /> }.into_any())}
+            {fact("First seen", view! { <Ago app at=key.created_at_us /> }.into_any())}
+            {fact("Last change", view! { <Ago app at=key.changed_at_us /> }.into_any())}
             {fact("Expires", expiry(page, key))}
             {fact("If the outcome is unknown", text(on_unknown))}
             {fact("Namespace", text(&key.namespace))}
@@ -52,8 +53,8 @@ fn lease(page: Page, key: &KeySummary) -> Option<AnyView> {
     }
 
     // `Page::show` has replaced the time left with the lease's end.
-    let ends_at_us = key.lease_left_us?;
-    let left = move || match time::left(ends_at_us, page.app.store_now()) {
+    let ends_at = StoreTime(key.lease_left_us?);
+    let left = move || match time::left(ends_at, page.app.store_now()) {
         Some(left) => format!("{left} left"),
         None => "expired".to_owned(),
     };
@@ -61,9 +62,9 @@ fn lease(page: Page, key: &KeySummary) -> Option<AnyView> {
 }
 
 fn expiry(page: Page, key: &KeySummary) -> AnyView {
-    let at_us = key.expires_at_us;
-    let expires = move || match time::left(at_us, page.app.store_now()) {
-        Some(left) => format!("in {left} ({})", date_and_time(at_us)),
+    let at = key.expires_at_us;
+    let expires = move || match time::left(at, page.app.store_now()) {
+        Some(left) => format!("in {left} ({})", date_and_time(at)),
         None => "now".to_owned(),
     };
     let keep = key.stuck.then(|| view! { <KeepButton page class="small" /> });

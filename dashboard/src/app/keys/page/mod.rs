@@ -15,10 +15,13 @@ mod response;
 mod timeline;
 mod tries;
 
+use std::time::Duration;
+
 use latchkey_api::keys::KeyDetail;
 use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::operations::SeenKey;
 use latchkey_api::text::in_reading_order;
+use latchkey_api::time::{StoreTime, micros};
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -140,16 +143,16 @@ impl Page {
 
 /// The end of a lease is rounded down to this. It is computed from two clock readings, so it varies
 /// a little between responses.
-const LEASE_STEP_US: u64 = 500_000;
+const LEASE_STEP: Duration = Duration::from_millis(500);
 
 /// Takes out what differs in each response: sets `now_us` to 0, and replaces the lease's time left
 /// with the time of its end.
 fn remove_current_time(detail: &mut KeyDetail) {
     if let Some(left_us) = detail.summary.lease_left_us {
-        let end_us = left_us.saturating_add(detail.now_us);
-        detail.summary.lease_left_us = Some(end_us - end_us % LEASE_STEP_US);
+        let end_us = left_us.saturating_add(detail.now_us.0);
+        detail.summary.lease_left_us = Some(end_us - end_us % micros(LEASE_STEP));
     }
-    detail.now_us = 0;
+    detail.now_us = StoreTime(0);
 }
 
 /// The key's name, or the beginning of the identity while that is loading.
@@ -231,8 +234,8 @@ fn Content(page: Page, identity: String) -> impl IntoView {
 /// service.
 fn without_frequent_changes(mut detail: KeyDetail) -> KeyDetail {
     detail.summary.lease_left_us = None;
-    detail.summary.expires_at_us = 0;
-    detail.attempt_ended_by_us = 0;
+    detail.summary.expires_at_us = StoreTime(0);
+    detail.attempt_ended_by_us = StoreTime(0);
     detail.rejected_retries = 0;
     detail.last_rejected_at_us = None;
     detail.replays = None;

@@ -21,7 +21,7 @@ pub(super) fn answers(page: Page, detail: &KeyDetail) -> AnyView {
                 <div>
                     <p>
                         <strong>{question.title()}</strong>" "
-                        <Ago app=page.app at_us=question.at_us />
+                        <Ago app=page.app at=question.at_us />
                     </p>
                     <p>{question.detail.clone()}</p>
                     <p class="faint">

@@ -17,8 +17,7 @@ pub(super) fn replays(page: Page, detail: &KeyDetail) -> AnyView {
         }
     });
 
-    let last =
-        detail.last_replayed_at_us.map(|at_us| view! { ", last "<Ago app=page.app at_us /> });
+    let last = detail.last_replayed_at_us.map(|at| view! { ", last "<Ago app=page.app at /> });
     let count = count(detail).map(|count| {
         view! {
             <p class="why" id="replays">

@@ -33,7 +33,7 @@ pub(super) fn timeline(page: Page, detail: &KeyDetail) -> AnyView {
 
 /// The row for the last request that was rejected, with the numbers of all such requests.
 fn rejected_row(page: Page, detail: &KeyDetail) -> Option<AnyView> {
-    let at_us = detail.last_rejected_at_us?;
+    let at = detail.last_rejected_at_us?;
 
     // An order has its number of stopped requests below its headline.
     let text = (!detail.summary.is_order).then(|| {
@@ -48,7 +48,7 @@ fn rejected_row(page: Page, detail: &KeyDetail) -> Option<AnyView> {
         <li class="calm" data-what="rejected">
             <Icon paths=icons::CONFLICT />
             <div>
-                <p><strong>"Last rejected request"</strong>" "<Ago app=page.app at_us /></p>
+                <p><strong>"Last rejected request"</strong>" "<Ago app=page.app at /></p>
                 <p>{text}</p>
             </div>
         </li>
@@ -79,7 +79,7 @@ pub(super) fn CodesButton(page: Page) -> impl IntoView {
 /// One event. Its last line has the technical codes, which show only after "Show codes": the raw
 /// detail, the attempt's id, and the fence (the number that orders a key's attempts).
 fn row(page: Page, happening: &Happening, key: &KeySummary) -> AnyView {
-    let Happening { at_us, what, execution, fence, actor, detail, sentence } = happening;
+    let Happening { at_us: at, what, execution, fence, actor, detail, sentence } = happening;
     // A held key usually waits for an operator. While `asking`, it waits for the service.
     let (name, tone) = if key.asking && *what == What::Held {
         (ASKING_LABEL, Tone::Busy)
@@ -104,7 +104,7 @@ fn row(page: Page, happening: &Happening, key: &KeySummary) -> AnyView {
         <li class=tone.class() data-what=what.name()>
             <Icon paths=shape />
             <div>
-                <p><strong>{title}</strong>" "<Ago app=page.app at_us=*at_us /></p>
+                <p><strong>{title}</strong>" "<Ago app=page.app at=*at /></p>
                 <p>{with_local_times(happening.text())}</p>
                 <p class="faint codes">{codes}" "{execution}" "{fence}</p>
             </div>

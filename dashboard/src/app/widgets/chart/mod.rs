@@ -3,6 +3,8 @@
 mod drawing;
 mod recent;
 
+use std::time::Duration;
+
 use latchkey_api::statistics::{By, StatisticsQuery, span_s};
 use leptos::prelude::*;
 
@@ -25,12 +27,12 @@ pub(crate) fn query(app: App) -> ChartQuery {
 
 /// The window to load, in minutes.
 pub(crate) fn minutes(app: App) -> u64 {
-    query(app).window(app.store_now() / 1_000_000)
+    query(app).window(app.store_now().unix_s())
 }
 
 /// What to ask the server for: sums of the rule, client and time in the address.
 pub(crate) fn statistics_query(app: App) -> StatisticsQuery {
-    let now_s = app.store_now() / 1_000_000;
+    let now_s = app.store_now().unix_s();
     let query = query(app);
     let ChartQuery { rule, client, from, to, .. } = query.rounded(now_s);
     StatisticsQuery {
@@ -97,7 +99,7 @@ pub(crate) fn ActiveFilters(
 
 /// Such as `payments, carol, 07:53:00 to 07:56:00`. Empty without filters.
 fn filter_name(app: App) -> String {
-    let now_s = app.store_now() / 1_000_000;
+    let now_s = app.store_now().unix_s();
     let query = query(app);
     let with_day = query.window(now_s) >= DAY;
     let ChartQuery { rule, client, from, to, .. } = query.rounded(now_s);
@@ -118,13 +120,13 @@ fn filter_name(app: App) -> String {
 
 /// Says where the counts are coarser than the filter.
 fn precision_note(app: App) -> Option<String> {
-    let now_s = app.store_now() / 1_000_000;
+    let now_s = app.store_now().unix_s();
     let query = query(app);
     let minutes = query.window(now_s);
 
     let mut sentences = Vec::new();
     if query.rounded(now_s) != query {
-        let span = time::span(span_s(minutes) * 1_000_000);
+        let span = time::span(Duration::from_secs(span_s(minutes)));
         sentences.push(format!("This window counts per {span}, so the time is rounded."));
     }
     if minutes > DAY {
@@ -171,7 +173,7 @@ pub(crate) fn ChartCard(
     let per_point = move || {
         data.with(|data| {
             let counts = data.as_ref().filter(|chart| chart.unit == Unit::Count)?;
-            Some(format!(", per {}", time::span(counts.step_s * 1_000_000)))
+            Some(format!(", per {}", time::span(Duration::from_secs(counts.step_s))))
         })
     };
 

@@ -2,9 +2,10 @@
 
 use latchkey_core::operation::{FilterEvent, Operation};
 use latchkey_core::record::ExecutionId;
+use latchkey_core::time::micros;
 
 use crate::engine::Input;
-use crate::engine::admission::OVERLOAD_WAIT_MAX_US;
+use crate::engine::admission::OVERLOAD_WAIT_MAX;
 use crate::engine::tests::fixture::{Fixture, LEASE, MS, PATIENCE, answered, event, secrets};
 use crate::engine::tests::replies::*;
 use crate::request::{Decision, Headers, admit};
@@ -75,7 +76,7 @@ fn a_request_waits_before_its_claim_until_its_response_fits() {
     it.pass(5 * MS);
     assert_eq!(it.grant_all().len(), 1);
 
-    for _ in 0..OVERLOAD_WAIT_MAX_US / (100 * MS) {
+    for _ in 0..micros(OVERLOAD_WAIT_MAX) / (100 * MS) {
         it.pass(100 * MS);
         assert!(it.grant_all().is_empty());
     }

@@ -37,9 +37,9 @@ impl Fixture {
 
     /// Lets `us` pass without the tick that was due.
     fn be_busy(&mut self, us: u64) {
-        self.engine.start_timer(50, self.now);
+        self.engine.start_timer(50, self.instant());
         self.now += us;
-        self.engine.start_timer(50, self.now);
+        self.engine.start_timer(50, self.instant());
         self.feed(Input::Tick);
     }
 

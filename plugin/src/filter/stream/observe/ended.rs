@@ -14,7 +14,7 @@ use crate::filter::logins::{Question, Waiter, open_call};
 use crate::filter::observations::BodyCopy;
 use crate::filter::shared::Shared;
 use crate::filter::stream::naming::take_answers;
-use crate::responses::retry_after_us;
+use crate::responses::retry_after;
 
 /// An observed request whose stream has ended, with all that only the stream could read.
 pub(in crate::filter) struct EndedObservation {
@@ -40,7 +40,7 @@ impl EndedObservation {
             rule: index,
             request,
             transport,
-            began_us,
+            began_at,
             needs_body,
             mut headers,
             body,
@@ -65,8 +65,7 @@ impl EndedObservation {
         let body = decompress(body, &mut headers);
         let has_body = body.is_some();
 
-        let began_at = StoreTime(began_us);
-        let retry_after_us = retry_after_us(
+        let retry_after = retry_after(
             status.unwrap_or(0),
             &headers,
             rule.retry.retry_after_max_s,
@@ -85,15 +84,8 @@ impl EndedObservation {
             cannot_tell = Some(CannotTell::UnreadableBody);
         }
 
-        let exchange = Exchange {
-            call: &call,
-            response,
-            rule,
-            retry_after_us,
-            began_at,
-            ended_at,
-            cannot_tell,
-        };
+        let exchange =
+            Exchange { call: &call, response, rule, retry_after, began_at, ended_at, cannot_tell };
         // Enforcing limits only the requests that it guards, or refuses for their size.
         let is_limited = request.claim.is_some() || request.is_too_large;
         let mut observation = exchange.observation(request, &shared.secrets);
@@ -103,9 +95,9 @@ impl EndedObservation {
         }
 
         // The queue has times of this worker's monotonic clock.
-        let age_us = host.unix_us().saturating_sub(ended_at.0);
-        let at_us = host.now_us().saturating_sub(age_us);
-        shared.observations.push_observed(&shared.metrics, at_us, observation);
+        let age = host.time_of_day().since(ended_at);
+        let at = host.now().minus(age);
+        shared.observations.push_observed(&shared.metrics, at, observation);
     }
 }
 

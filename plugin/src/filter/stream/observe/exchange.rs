@@ -4,6 +4,8 @@
 //! request's *claim* (its bid for the idempotency key) and its result. A *session* is a customer's
 //! login, which a rule with `one_at_a_time` locks in place of a key.
 
+use std::time::Duration;
+
 use latchkey_core::config::{Rule, UnkeyedRetries};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::classify::{Meaning, Origin, UpstreamResponse, meaning};
@@ -28,7 +30,7 @@ pub(super) struct Exchange<'a> {
     pub(super) response: UpstreamResponse<'a>,
     pub(super) rule: &'a Rule,
     /// How long the response asks its client to wait before a retry.
-    pub(super) retry_after_us: u64,
+    pub(super) retry_after: Duration,
     pub(super) began_at: StoreTime,
     pub(super) ended_at: StoreTime,
     /// Set if enforcing might have got another result than this response, with the reason.
@@ -145,8 +147,8 @@ impl Exchange<'_> {
         // Anyone can forge an unauthenticated webhook event, so its `Retry-After` must not delay
         // the real one.
         let heeds_retry_after = status.is_some() && !claim.terms.allows_forged_events();
-        let retry_after_us = if heeds_retry_after { self.retry_after_us } else { 0 };
-        Fail::observed(kind, status, retry_after_us)
+        let retry_after = if heeds_retry_after { self.retry_after } else { Duration::ZERO };
+        Fail::observed(kind, status, retry_after)
     }
 
     fn final_outcome(

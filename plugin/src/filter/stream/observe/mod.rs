@@ -40,9 +40,9 @@ pub(super) struct Observed {
     transport: Option<Transport>,
     /// When the request went upstream, as wall-clock time, so that requests of all workers and
     /// gateways can be ordered.
-    began_us: u64,
+    began_at: StoreTime,
     /// When the response began. Its client can send the next request before this stream has ended.
-    responded_us: Option<u64>,
+    responded_at: Option<StoreTime>,
     /// Whether the body is needed to classify the response, as with gRPC-Web.
     needs_body: bool,
     /// The most bytes of the response's body that the filter copies.
@@ -65,8 +65,8 @@ impl Observed {
     /// Counts `size` more bytes of a request's body that is too large to copy.
     pub(super) fn note_request_body(&mut self, host: &dyn Host, size: usize) {
         // A slow upload is no slow answer.
-        if self.responded_us.is_none() {
-            self.began_us = host.unix_us();
+        if self.responded_at.is_none() {
+            self.began_at = host.time_of_day();
         }
         if let Some(transport) = &mut self.transport {
             transport.request_bytes = transport.request_bytes.saturating_add(size as u64);
@@ -82,11 +82,11 @@ impl Observed {
         self.needs_body = status.is_some_and(|status| {
             challenge::depends_on_body(status, &headers) || rpc::depends_on_body(status, &headers)
         });
-        let now_us = host.unix_us();
-        self.responded_us = Some(now_us);
+        let now = host.time_of_day();
+        self.responded_at = Some(now);
         if let Some(transport) = &mut self.transport {
             let has_length = headers.iter().any(|(name, _)| name == "content-length");
-            transport.note_headers(now_us.saturating_sub(self.began_us), has_length);
+            transport.note_headers(now.since(self.began_at), has_length);
             transport.has_stream_type = is_stream(&headers);
         }
 
@@ -106,7 +106,7 @@ impl Observed {
     /// Copies the next `size` bytes of the response's body, if the body is needed.
     pub(super) fn note_body(&mut self, host: &dyn Host, size: usize) {
         if let Some(transport) = &mut self.transport {
-            transport.note_body(host.unix_us().saturating_sub(self.began_us), size as u64);
+            transport.note_body(host.time_of_day().since(self.began_at), size as u64);
         }
 
         let Some(body) = &mut self.body else { return };
@@ -177,8 +177,8 @@ impl Stream {
             rule: index,
             request,
             transport,
-            began_us: self.host.unix_us(),
-            responded_us: None,
+            began_at: self.host.time_of_day(),
+            responded_at: None,
             needs_body: false,
             body_bytes_max: challenge::BODY_BYTES_MAX,
             headers: Vec::new(),
@@ -192,10 +192,10 @@ impl Stream {
     pub(super) fn report_refused(&self, shared: &Shared, rule: &Rule, problem: &Problem) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
         let attributes = HostAttributes(self.host.as_ref());
-        let now_us = self.host.now_us();
+        let now = self.host.now();
 
         let observation = rejected(rule, problem, headers, &attributes, &shared.secrets);
-        shared.observations.push_observed(&shared.metrics, now_us, observation);
+        shared.observations.push_observed(&shared.metrics, now, observation);
     }
 
     /// Reads what Envoy knows about the ended request, and reports it as soon as its client has a
@@ -205,11 +205,11 @@ impl Stream {
         self.add_routing_headers(&mut observed.headers, rule);
 
         let host = self.host.as_ref();
-        let ended_at = StoreTime(observed.responded_us.unwrap_or_else(|| host.unix_us()));
+        let ended_at = observed.responded_at.unwrap_or_else(|| host.time_of_day());
         if let Some(transport) = &mut observed.transport
-            && observed.responded_us.is_none()
+            && observed.responded_at.is_none()
         {
-            transport.note_headers(ended_at.since(StoreTime(observed.began_us)), false);
+            transport.note_headers(ended_at.since(observed.began_at), false);
         }
 
         let questions = std::mem::take(&mut self.questions);

@@ -147,5 +147,5 @@ fn looks_up_differently(rule: &Rule, other: &Rule) -> bool {
 /// Whether two rules share their orders, but keep them for different times.
 fn expires_differently(rule: &Rule, other: &Rule) -> bool {
     let (Some(ours), Some(theirs)) = (&rule.once_per, &other.once_per) else { return false };
-    ours.orders == theirs.orders && rule.terms.ttl_us != other.terms.ttl_us
+    ours.orders == theirs.orders && rule.terms.ttl != other.terms.ttl
 }

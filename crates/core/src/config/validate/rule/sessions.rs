@@ -7,7 +7,7 @@ use crate::budget::Budget;
 use crate::config::{AnswerWhen, KeyRule, Part, Rule, UpstreamKey, raw};
 use crate::http::problem::ErrorFormat;
 use crate::record::OnAmbiguous;
-use crate::record::session::KEPT_US;
+use crate::record::session::KEPT;
 
 /// Validates `one_at_a_time`, and returns the request part, such as a cookie, that identifies a
 /// customer's session.
@@ -74,7 +74,7 @@ pub(super) fn apply(rule: &mut Rule, part: Part) {
     // The default `Budget` has no limits, so a session's requests need no retry tokens.
     rule.retry.budget = Budget::default();
     // A session's record is needed only briefly after its request, for the requests that wait.
-    rule.terms.ttl_us = KEPT_US.max(rule.terms.lease_us);
-    rule.terms.held_ttl_us = rule.terms.ttl_us;
+    rule.terms.ttl = KEPT.max(rule.terms.lease);
+    rule.terms.held_ttl = rule.terms.ttl;
     rule.terms.derives_key = Some(false);
 }

@@ -3,11 +3,14 @@
 //! A *lease* is how long a gateway owns a key without renewing its claim. A *held* key has an
 //! unknown outcome and blocks its retries, and `held_ttl_s` is its retention.
 
+use std::time::Duration;
+
 use super::Field;
 use crate::bounds::{ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, TTL_MAX_S};
 use crate::config::{Execute, Rule, UpstreamKey, raw};
-use crate::questions::PATIENCE_US;
+use crate::questions::PATIENCE;
 use crate::record::{OnAmbiguous, Terms};
+use crate::time::micros;
 
 pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
     let raw::Rule { lease_ms, ttl_s, held_ttl_s, .. } = *raw;
@@ -30,9 +33,9 @@ pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
     Terms {
         on_ambiguous: raw.on_ambiguous,
         attempts_max: raw.retry.attempts_max,
-        lease_us: lease_ms.saturating_mul(1_000),
-        ttl_us: ttl_s.saturating_mul(1_000_000),
-        held_ttl_us: held_ttl_s.saturating_mul(1_000_000),
+        lease: Duration::from_millis(lease_ms),
+        ttl: Duration::from_secs(ttl_s),
+        held_ttl: Duration::from_secs(held_ttl_s),
         // This depends on the client, so `Rule::terms_for` sets it for each request.
         strangers: None,
         derives_key: Some(raw.key.upstream != Some(UpstreamKey::Client)),
@@ -50,15 +53,15 @@ pub(super) fn check_time_to_ask(field: &Field<'_>, rule: &Rule) {
         return;
     }
 
-    let listen_us = match rule.execute {
-        Execute::Detached { listen_ms, .. } => u64::from(listen_ms) * 1_000,
-        Execute::Attached => 0,
+    let listen = match rule.execute {
+        Execute::Detached { listen_ms, .. } => Duration::from_millis(listen_ms.into()),
+        Execute::Attached => Duration::ZERO,
     };
 
     // Keep the key while the server asks the upstream about its unknown outcome, and as long again
     // to tell clients to stop retrying.
-    let needed_s = (listen_us + 2 * PATIENCE_US).div_ceil(1_000_000);
-    let held_ttl_s = rule.terms.held_ttl_us / 1_000_000;
+    let needed_s = micros(listen + 2 * PATIENCE).div_ceil(1_000_000);
+    let held_ttl_s = rule.terms.held_ttl.as_secs();
     if held_ttl_s < needed_s {
         field.at("held_ttl_s").error(format!(
             "{held_ttl_s} s is too short for on_ambiguous `ask`. A key could expire while its \

@@ -7,6 +7,8 @@ mod observed;
 mod restores;
 mod tries;
 
+use std::time::Duration;
+
 use super::fixture::{
     ASK, HOLD, LEASE, REEXECUTE, SECOND, START, Store, TTL, failure, granted, order_claim, outcome,
     release, replay,
@@ -186,7 +188,7 @@ fn a_request_without_a_key_gets_a_new_derived_key_after_a_decline_and_only_then(
 #[test]
 fn a_new_key_does_not_get_around_the_services_retry_after() {
     let (mut store, ticket) = first_try(HOLD);
-    let busy = Fail { retry_after_us: 9 * SECOND, ..failure(&ticket, FailKind::NotDone) };
+    let busy = Fail { retry_after: 9 * SECOND, ..failure(&ticket, FailKind::NotDone) };
     store.filter(FilterEvent::Fail(busy));
     assert!(matches!(store.refuses(order_claim(2, "b", 2, HOLD)), Verdict::RetryLater { .. }));
     store.pass(9 * SECOND);
@@ -199,7 +201,7 @@ fn backoff_grows_with_an_orders_declines_but_never_blocks_it_for_good() {
     for number in 1..=60 {
         let claim = order_claim(number, &format!("key-{number}"), number, HOLD);
         let mut reply = store.claim(claim.clone());
-        if let Reply::NotClaimed(Verdict::RetryLater { after_us }) = reply {
+        if let Reply::NotClaimed(Verdict::RetryLater { after: after_us }) = reply {
             pauses.push(after_us);
             store.pass(after_us);
             reply = store.claim(claim.clone());
@@ -221,8 +223,8 @@ fn backoff_grows_with_an_orders_declines_but_never_blocks_it_for_good() {
 
 #[test]
 fn backoff_keeps_an_order_below_its_key_limit_even_over_the_longest_retention() {
-    let total_us: u64 = (0..TRIES_MAX).map(crate::transition::order::pause_us).sum();
-    assert!(total_us > crate::bounds::TTL_MAX_S * SECOND);
+    let total: Duration = (0..TRIES_MAX).map(crate::transition::order::pause).sum();
+    assert!(total.as_secs() > crate::bounds::TTL_MAX_S);
 }
 
 #[test]
@@ -367,7 +369,7 @@ fn a_retryable_status_that_can_hide_a_success_allows_a_retry_but_blocks_the_orde
 fn a_key_with_a_shorter_retention_does_not_shorten_its_orders_retention() {
     let mut store = answered(402);
     let mut short = order_claim(2, "b", 2, HOLD);
-    short.terms.ttl_us = TTL / 10;
+    short.terms.ttl = TTL / 10;
     let second = store.runs(short);
     store.answer(&second, 402);
     store.pass(TTL / 2);

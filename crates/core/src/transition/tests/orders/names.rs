@@ -1,5 +1,7 @@
 //! Where an order's record is stored while a rule change gives the order an old and a new storage name.
 
+use std::time::Duration;
+
 use super::*;
 use crate::transition::names::{Location, locate, reserve, reserve_for_stranger};
 use crate::transition::order::names::Obstacle;
@@ -57,7 +59,15 @@ fn nothing_runs_under_a_storage_name_that_points_to_another_unless_the_pointer_i
 #[test]
 fn the_pointer_under_an_unauthenticated_keys_old_storage_name_is_rewritten_after_a_second() {
     let placeholder = reserve_for_stranger(None, NEW, TTL, START).map(Stored::Mark);
-    assert!(reserve_for_stranger(placeholder.as_ref(), NEW, TTL, START.plus(SECOND + 1)).is_some());
+    assert!(
+        reserve_for_stranger(
+            placeholder.as_ref(),
+            NEW,
+            TTL,
+            START.plus(SECOND + Duration::from_micros(1))
+        )
+        .is_some()
+    );
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! What requests in observe mode (not enforced) leave in their records. The simulation checks
 //! their forecasts, which say what enforcing would have answered.
 
+use std::time::Duration;
+
 use super::meanings::{HISTORIES, claims, read, result};
 use super::*;
 use crate::budget::{Budget, Limits};
@@ -16,11 +18,11 @@ use crate::wire::decode_record;
 
 /// A request in observe mode that got `answer`. Execution n begins in second n, and takes half a second.
 fn run(claim: Claim, answer: &str) -> ObservedRun {
-    let began_at = START.plus(u64::from(claim.execution.0[0]) * SECOND);
+    let began_at = START.plus(Duration::from_secs(u64::from(claim.execution.0[0])));
     let result = match read(answer) {
         (status, Meaning::Final(kind)) => Ok(result(status, kind)),
         (status, Meaning::Failed(kind)) => {
-            Err(Fail::observed(kind, Some(status).filter(|status| *status > 0), 0))
+            Err(Fail::observed(kind, Some(status).filter(|status| *status > 0), Duration::ZERO))
         }
     };
     let ended_at = began_at.plus(SECOND / 2);
@@ -478,7 +480,7 @@ fn a_decline_in_observe_mode_evicts_no_possible_payment_from_an_order_at_its_key
 #[test]
 fn a_report_keeps_whether_envoy_has_resent_a_request_that_got_no_status() {
     for is_resent in [true, false] {
-        let result = Err(Fail::observed(FailKind::Ambiguous, None, 0));
+        let result = Err(Fail::observed(FailKind::Ambiguous, None, Duration::ZERO));
         let sent = ObservedRun {
             is_resent,
             result,

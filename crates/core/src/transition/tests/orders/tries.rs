@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::record::attempts::{Call, Fate};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 
 #[test]
 fn a_key_without_an_effect_gets_order_completed_after_another_key_has_paid() {
@@ -27,7 +27,7 @@ fn a_retry_that_waited_for_its_own_key_in_an_order_does_not_run_after_that_key_f
 #[test]
 fn an_orders_second_card_needs_no_backoff_even_if_the_clock_has_gone_back() {
     let mut store = answered(402);
-    store.env.now = StoreTime(START.0 - SECOND);
+    store.env.now = StoreTime(START.0 - micros(SECOND));
     store.runs(order_claim(2, "b", 2, HOLD));
 }
 

@@ -1,12 +1,14 @@
 //! What *Claim* does in each state of a record.
 
+use std::time::Duration;
+
 use crate::budget::{Budget, Limits};
 use crate::operation::{Claim, FailKind, FilterEvent, Reply, Verdict};
 use crate::record::{Fence, OnAmbiguous, State};
 use crate::transition::tests::fixture::*;
 
-fn in_progress(age_us: u64, lease_left_us: u64) -> Reply {
-    Reply::NotClaimed(Verdict::InProgress { age_us, lease_left_us })
+fn in_progress(age: Duration, lease_left: Duration) -> Reply {
+    Reply::NotClaimed(Verdict::InProgress { age, lease_left })
 }
 
 #[test]
@@ -15,7 +17,7 @@ fn a_new_key_is_claimed_as_attempt_1_with_the_current_time_as_its_fencing_token(
     let claimed = granted(store.claim(claim(1, REEXECUTE)));
     assert_eq!(claimed.fence, Fence(START.0 + 1));
     assert_eq!((claimed.attempt, claimed.sent), (1, 1));
-    assert_eq!((claimed.lease_left_us, claimed.repeated), (LEASE, false));
+    assert_eq!((claimed.lease_left, claimed.repeated), (LEASE, false));
     assert_eq!(claimed.candidate, candidate(1));
     assert_eq!(claimed.terms, terms(REEXECUTE));
     let record = store.the_record();
@@ -40,7 +42,11 @@ fn the_owner_of_a_live_lease_gets_the_same_claim_again_and_nothing_changes() {
     let again = granted(store.claim(claim(1, REEXECUTE)));
     assert_eq!((again.fence, again.attempt, again.sent), (ticket.fence, 1, 1));
     assert!(again.repeated);
-    assert_eq!(again.lease_left_us, LEASE - SECOND - 1, "a repeat does not prolong the lease");
+    assert_eq!(
+        again.lease_left,
+        LEASE - SECOND - Duration::from_micros(1),
+        "a repeat does not prolong the lease"
+    );
     assert!(!store.changed);
 }
 
@@ -48,7 +54,7 @@ fn the_owner_of_a_live_lease_gets_the_same_claim_again_and_nothing_changes() {
 fn another_claim_on_a_live_lease_gets_its_age_and_remaining_time() {
     for policy in [REEXECUTE, HOLD] {
         let (mut store, _) = live(policy);
-        store.pass(4 * SECOND - 1);
+        store.pass(4 * SECOND - Duration::from_micros(1));
         let told = store.claim(claim(2, policy));
         assert_eq!(told, in_progress(4 * SECOND, LEASE - 4 * SECOND));
         assert!(!store.changed);
@@ -61,9 +67,12 @@ fn the_owner_of_a_lost_lease_gets_its_claim_back_with_a_new_lease() {
         let (mut store, ticket) = lost(policy);
         let again = granted(store.claim(claim(1, policy)));
         assert_eq!((again.fence, again.attempt, again.sent), (ticket.fence, 1, 1));
-        assert_eq!((again.lease_left_us, again.repeated), (LEASE, true));
+        assert_eq!((again.lease_left, again.repeated), (LEASE, true));
         assert_eq!(store.seen().revision, 1, "as after a renewal");
-        assert_eq!(store.claim(claim(2, policy)), in_progress(LEASE + 2, LEASE - 1));
+        assert_eq!(
+            store.claim(claim(2, policy)),
+            in_progress(LEASE + Duration::from_micros(2), LEASE - Duration::from_micros(1))
+        );
     }
 }
 
@@ -73,7 +82,7 @@ fn a_lost_lease_is_taken_over_under_reexecute_and_counts_as_a_suspected_duplicat
     let next = granted(store.claim(claim(2, REEXECUTE)));
     assert!(next.fence > ticket.fence);
     assert_eq!((next.attempt, next.sent), (2, 2));
-    assert_eq!(next.lease_left_us, LEASE);
+    assert_eq!(next.lease_left, LEASE);
     assert_eq!(store.owner(), (execution(2), next.fence));
     assert_eq!((store.counts.take_overs, store.counts.suspected_duplicates), (1, 1));
 }
@@ -112,16 +121,14 @@ fn an_execution_that_ended_never_executes_again() {
 #[test]
 fn a_retry_before_its_retry_after_is_told_how_long_to_wait() {
     let (mut store, ticket) = live(REEXECUTE);
-    let fail = crate::operation::Fail {
-        retry_after_us: 5 * SECOND,
-        ..failure(&ticket, FailKind::NotDone)
-    };
+    let fail =
+        crate::operation::Fail { retry_after: 5 * SECOND, ..failure(&ticket, FailKind::NotDone) };
     store.filter(crate::operation::FilterEvent::Fail(fail));
-    store.pass(2 * SECOND - 1);
-    let later = Verdict::RetryLater { after_us: 3 * SECOND };
+    store.pass(2 * SECOND - Duration::from_micros(1));
+    let later = Verdict::RetryLater { after: 3 * SECOND };
     assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(later));
     assert!(!store.changed);
-    store.pass(3 * SECOND - 1);
+    store.pass(3 * SECOND - Duration::from_micros(1));
     granted(store.claim(claim(2, REEXECUTE)));
 }
 
@@ -141,7 +148,10 @@ fn a_retryable_key_is_claimed_as_the_next_attempt() {
 fn a_client_that_waited_for_an_execution_that_failed_does_not_start_the_next() {
     let waited = |number| Claim { waited: true, ..claim(number, REEXECUTE) };
     let (mut store, _) = retryable(REEXECUTE);
-    assert_eq!(store.claim(waited(2)), Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }));
+    assert_eq!(
+        store.claim(waited(2)),
+        Reply::NotClaimed(Verdict::RetryLater { after: Duration::ZERO })
+    );
     granted(store.claim(claim(3, REEXECUTE)));
     // An expired lease, unlike a reported failure, lets a waiting duplicate take over the key.
     store.pass(60 * SECOND);

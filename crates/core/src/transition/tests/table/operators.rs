@@ -1,8 +1,8 @@
 //! What an operator's *Release*, *Resolve* and *Forget* do in each state of a record.
 
 use crate::operation::{FailKind, OperatorEvent, OperatorReply, Reply, Seen, Verdict};
-use crate::record::{CompletedBy, Fence, REST_US, State};
-use crate::time::StoreTime;
+use crate::record::{CompletedBy, Fence, REST, State};
+use crate::time::{StoreTime, micros};
 use crate::transition::tests::fixture::*;
 
 fn every_event() -> [OperatorEvent; 7] {
@@ -90,7 +90,7 @@ fn a_completed_key_is_neither_released_nor_resolved() {
 fn releasing_a_retryable_key_clears_its_retry_after_and_its_attempt_count() {
     let (mut store, ticket) = live(REEXECUTE);
     let fail = crate::operation::Fail {
-        retry_after_us: 600 * SECOND,
+        retry_after: 600 * SECOND,
         ..failure(&ticket, FailKind::Ambiguous)
     };
     store.filter(crate::operation::FilterEvent::Fail(fail));
@@ -166,7 +166,7 @@ fn an_unfinished_key_cannot_be_deleted() {
 #[test]
 fn a_key_that_has_just_changed_cannot_be_deleted_yet() {
     for (mut store, _) in [completed(), retryable(REEXECUTE)] {
-        store.env.now.0 = store.the_record().changed_at.0 + REST_US - 2;
+        store.env.now.0 = store.the_record().changed_at.0 + micros(REST) - 2;
         assert_eq!(store.operator(store.seen(), OperatorEvent::Forget), OperatorReply::TooSoon);
         assert!(!store.changed);
         assert_eq!(store.operator(store.seen(), OperatorEvent::Forget), OperatorReply::Forgotten);

@@ -1,5 +1,7 @@
 //! What a gateway's *Renew*, *Complete* and *Fail* do in each state of a record.
 
+use std::time::Duration;
+
 use crate::operation::{Fail, FailKind, FilterEvent, Reply, Ticket, Verdict};
 use crate::record::{CompletedBy, Sealed, State};
 use crate::transition::tests::fixture::*;
@@ -19,8 +21,8 @@ fn running(store: &Store) -> Reply {
         panic!("{record:?}")
     };
     Reply::Fenced(Verdict::InProgress {
-        age_us: store.env.now.since(*claimed_at),
-        lease_left_us: lease_until.since(store.env.now),
+        age: store.env.now.since(*claimed_at),
+        lease_left: lease_until.since(store.env.now),
     })
 }
 
@@ -36,7 +38,7 @@ fn completed_by(store: &Store) -> (&Sealed, CompletedBy) {
 fn renewing_a_record_that_the_store_lost_restores_it() {
     let (mut store, first) = live(HOLD);
     store.lose();
-    assert_eq!(store.renew(&first), Reply::Renewed { lease_left_us: LEASE });
+    assert_eq!(store.renew(&first), Reply::Renewed { lease_left: LEASE });
     let record = store.the_record();
     assert_eq!((record.execution, record.fence), (first.execution, first.fence));
     assert_eq!((record.attempt, record.sent), (1, 1));
@@ -45,7 +47,10 @@ fn renewing_a_record_that_the_store_lost_restores_it() {
     let told = store.claim(claim(2, HOLD));
     assert_eq!(
         told,
-        Reply::NotClaimed(Verdict::InProgress { age_us: 1, lease_left_us: LEASE - 1 })
+        Reply::NotClaimed(Verdict::InProgress {
+            age: Duration::from_micros(1),
+            lease_left: LEASE - Duration::from_micros(1)
+        })
     );
 }
 
@@ -54,12 +59,18 @@ fn the_owner_renews_its_lease_live_or_lost_without_a_new_revision() {
     for (mut store, first) in [live(HOLD), lost(HOLD), live(REEXECUTE), lost(REEXECUTE)] {
         store.pass(SECOND);
         let seen = store.seen();
-        assert_eq!(store.renew(&first), Reply::Renewed { lease_left_us: LEASE });
+        assert_eq!(store.renew(&first), Reply::Renewed { lease_left: LEASE });
         assert_eq!(store.seen(), seen);
-        store.pass(LEASE - 2);
+        store.pass(LEASE - Duration::from_micros(2));
         let told = store.claim(claim(2, HOLD));
         let age_us = store.env.now.since(store.the_record().created_at);
-        assert_eq!(told, Reply::NotClaimed(Verdict::InProgress { age_us, lease_left_us: 1 }));
+        assert_eq!(
+            told,
+            Reply::NotClaimed(Verdict::InProgress {
+                age: age_us,
+                lease_left: Duration::from_micros(1)
+            })
+        );
     }
 }
 
@@ -88,7 +99,7 @@ fn an_ended_execution_cannot_renew_its_lease() {
     let (mut store, first) = completed();
     assert_eq!(store.renew(&first), Reply::Fenced(replay(1)));
     let (mut store, first) = retryable(REEXECUTE);
-    assert_eq!(store.renew(&first), Reply::Fenced(Verdict::RetryLater { after_us: 0 }));
+    assert_eq!(store.renew(&first), Reply::Fenced(Verdict::RetryLater { after: Duration::ZERO }));
     let (mut store, first) = held();
     assert_eq!(store.renew(&first), Reply::Fenced(Verdict::Held { last_status: None }));
     assert!(!store.changed);
@@ -98,7 +109,7 @@ fn an_ended_execution_cannot_renew_its_lease() {
 fn the_owner_resumes_a_key_blocked_by_its_expired_lease_by_renewing_the_lease() {
     let (mut store, first) = held_by_lost_lease();
     let seen = store.seen();
-    assert_eq!(store.renew(&first), Reply::Renewed { lease_left_us: LEASE });
+    assert_eq!(store.renew(&first), Reply::Renewed { lease_left: LEASE });
     assert_eq!(store.state(), "in progress");
     assert_eq!(store.owner(), (execution(1), first.fence));
     assert!(store.seen().revision > seen.revision, "an operator who saw it held is out of date");
@@ -215,11 +226,8 @@ fn a_failure_report_for_a_missing_record_gets_the_reply_gone() {
 #[test]
 fn an_owner_whose_upstream_did_nothing_makes_the_key_retryable_even_after_a_lost_lease() {
     for (mut store, first) in [live(HOLD), lost(HOLD), live(REEXECUTE), lost(REEXECUTE)] {
-        let fail = Fail {
-            status: Some(429),
-            retry_after_us: SECOND,
-            ..failure(&first, FailKind::NotDone)
-        };
+        let fail =
+            Fail { status: Some(429), retry_after: SECOND, ..failure(&first, FailKind::NotDone) };
         assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Reported);
         let State::Retryable { last_status, not_before, unknown, released } =
             store.the_record().state
@@ -293,7 +301,7 @@ fn a_repeated_failure_report_is_acknowledged_and_changes_nothing() {
         for policy in [REEXECUTE, HOLD] {
             let (mut store, first) = live(policy);
             assert_eq!(store.fail(&first, kind), Reply::Reported);
-            store.pass(1);
+            store.pass(Duration::from_micros(1));
             assert_eq!(store.fail(&first, kind), Reply::Reported);
             assert!(!store.changed);
         }
@@ -315,7 +323,7 @@ fn an_earlier_executions_failure_is_rejected_if_the_key_is_retryable_or_held_for
                 | FailKind::SendAgain
                 | FailKind::Unavailable
                 | FailKind::NeverSent => {
-                    assert_eq!(verdict, Verdict::RetryLater { after_us: 0 });
+                    assert_eq!(verdict, Verdict::RetryLater { after: Duration::ZERO });
                 }
             }
             assert!(!store.changed);

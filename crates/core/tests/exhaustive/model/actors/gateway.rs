@@ -11,6 +11,7 @@ use crate::model::world::World;
 use crate::operation::{Claimed, Reply, Verdict};
 use crate::record::Sealed;
 use crate::sender::{ClientGets, client_gets};
+use crate::time::micros;
 
 impl Config {
     /// Whether the gateway still waits for the server's reply to `message`.
@@ -98,8 +99,8 @@ impl Config {
                 | Reply::Operator(_) => {}
             },
             (Phase::Claimed, Operation::Renew) => match reply {
-                Reply::Renewed { lease_left_us } => {
-                    let left = ticks_left(*lease_left_us, message.age);
+                Reply::Renewed { lease_left: lease_left_us } => {
+                    let left = ticks_left(micros(*lease_left_us), message.age);
                     world.executions[number].lease_left = left;
                 }
                 Reply::Fenced(_) => {
@@ -209,7 +210,7 @@ fn take_claim(world: &mut World, number: usize, age: u8, claimed: &Claimed) {
     execution.fence = PackedFence::pack(claimed.fence);
     execution.sent = claimed.sent as u8;
     execution.hold = claimed.terms.on_ambiguous.holds();
-    execution.lease_left = ticks_left(claimed.lease_left_us, age);
+    execution.lease_left = ticks_left(micros(claimed.lease_left), age);
 }
 
 /// The remaining lease in ticks, counted from when the claim or renewal was sent, `age` ticks ago.

@@ -12,6 +12,7 @@
 mod operators;
 
 use std::collections::{HashSet, VecDeque};
+use std::time::Duration;
 
 use crate::fixture::{SECOND, START, failure, outcome, session_claim};
 use crate::operation::{
@@ -77,13 +78,13 @@ impl World {
     /// A request that has `waited` has overlapped with all requests since the clock has jumped.
     fn after_claim(&self, number: usize, waited: bool, setting: Setting) -> Self {
         let request = SessionRequest {
-            cooldown_us: u64::from(setting.has_cooldown) * 60 * SECOND,
+            cooldown: u32::from(setting.has_cooldown) * 60 * SECOND,
             cookies: Vec::from_iter(waited.then_some(CookieDigest { name: 1, value: 1 })),
             ..SessionRequest::default()
         };
         let claim = Claim {
             waited,
-            age_us: waited.into(),
+            age: Duration::from_micros(waited.into()),
             ..session_claim(number as u8, CARDS[number], request)
         };
         let mut next = self.clone();
@@ -162,7 +163,7 @@ impl World {
         };
         let mut next = self.clone();
         next.send(match work {
-            None => fail(FailKind::Ambiguous, Timing::TimedOut { listens_us: 60 * SECOND }),
+            None => fail(FailKind::Ambiguous, Timing::TimedOut { listens: 60 * SECOND }),
             Some(Work::NeverSent) => fail(FailKind::NeverSent, Timing::InTime),
             Some(Work::Paid) => complete(FinalKind::Succeeded, 201),
             Some(Work::PaidUnstored) => FilterEvent::Unstored(Unstored {

@@ -3,6 +3,7 @@
 //! The model's own account says what each claim and each decision gets, and what the list of duplicates has.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::fixture::{LEASE, SECOND, START, failure, outcome, release, session_claim};
 use crate::operation::{
@@ -10,13 +11,13 @@ use crate::operation::{
 };
 use crate::record::session::SessionRequest;
 use crate::record::{Fence, FinalKind, Record, Sealed};
-use crate::time::StoreTime;
+use crate::time::{StoreTime, micros};
 use crate::transition::session::Entry;
 use crate::transition::{Env, apply};
 use crate::wire::{decode_record, encode_record};
 
-const FIVE_MINUTES: u64 = 300 * SECOND;
-const HOUR: u64 = 3_600 * SECOND;
+const FIVE_MINUTES: Duration = Duration::from_secs(300);
+const HOUR: Duration = Duration::from_hours(1);
 const KINDS: [FinalKind; 3] = [FinalKind::Succeeded, FinalKind::Declined, FinalKind::Unclear];
 
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +48,7 @@ struct Request {
 #[derive(Clone, Default)]
 struct World {
     history: Vec<Action>,
-    cooldown_us: u64,
+    cooldown: Duration,
     now: StoreTime,
     resumed_at: StoreTime,
     session: Option<Record>,
@@ -94,10 +95,10 @@ impl World {
         let mut is_cooling_down = self.now < self.cooldown_until;
         if let Some(open) = &open {
             is_locked = self.now <= open.lease_until.plus(FIVE_MINUTES);
-            let is_soon = is_locked || self.now < open.lease_until.plus(self.cooldown_us);
-            is_cooling_down |= self.cooldown_us > 0 && self.is_unseen(open) && is_soon;
+            let is_soon = is_locked || self.now < open.lease_until.plus(self.cooldown);
+            is_cooling_down |= self.cooldown > Duration::ZERO && self.is_unseen(open) && is_soon;
         }
-        let request = SessionRequest { cooldown_us: self.cooldown_us, ..Default::default() };
+        let request = SessionRequest { cooldown: self.cooldown, ..Default::default() };
         let claim = session_claim(self.history.len() as u8, 1, request);
         let reply = self.report(FilterEvent::Claim(claim.clone()));
         let is_right = match (is_cooling_down, is_locked) {
@@ -109,7 +110,7 @@ impl World {
         let Reply::Claimed(claimed) = reply else { return None };
 
         if let Some(open) = open {
-            let until = open.lease_until.plus(HOUR.max(self.cooldown_us + FIVE_MINUTES));
+            let until = open.lease_until.plus(HOUR.max(self.cooldown + FIVE_MINUTES));
             self.awaiting_success.push((open.ticket.fence, until, true));
             // By then, only the sweep finds a lost request.
             if self.now <= until {
@@ -128,7 +129,7 @@ impl World {
 
     fn end(&mut self, request: Request, kind: Option<FinalKind>) {
         if matches!(kind, Some(FinalKind::Succeeded | FinalKind::Unclear)) {
-            self.cooldown_until = self.now.plus(self.cooldown_us);
+            self.cooldown_until = self.now.plus(self.cooldown);
         }
         self.latest = Some(Request { has_ended: true, ..request });
     }
@@ -142,7 +143,7 @@ impl World {
         self.expected_list.remove(&(fence, false));
         if kind == FinalKind::Unclear {
             self.expected_list.insert((fence, false));
-            let until = self.now.plus(self.cooldown_us + FIVE_MINUTES);
+            let until = self.now.plus(self.cooldown + FIVE_MINUTES);
             self.awaiting_success.push((fence, until, false));
         } else if kind == FinalKind::Succeeded {
             for (earlier, _, is_alarm) in std::mem::take(&mut self.awaiting_success) {
@@ -179,7 +180,7 @@ impl World {
     /// `None` if the action is impossible, or changes nothing.
     fn after(mut self, action: Action) -> Option<Self> {
         self.history.push(action);
-        self.now = self.now.plus(1);
+        self.now = self.now.plus(Duration::from_micros(1));
         let open = self.latest.clone().filter(|request| !request.has_ended);
         let stored = open.clone().filter(|request| self.now < request.lease_until.plus(HOUR));
         match action {
@@ -200,7 +201,7 @@ impl World {
             Action::Answer(kind) => self.answer(stored?, kind),
             Action::Decide { result, force } => self.decide(stored?, result, force)?,
             Action::Pass { seconds, is_outage } => {
-                self.now = self.now.plus(seconds * SECOND);
+                self.now = self.now.plus(Duration::from_secs(seconds));
                 if is_outage {
                     self.resumed_at = self.now;
                 }
@@ -231,9 +232,10 @@ fn locks_cooldowns_and_the_list_are_right_whatever_operators_and_outages_do() {
     // Sums of these times fall on both sides of each limit.
     actions.extend([17, 47, 293, 3_301].map(|seconds| Action::Pass { seconds, is_outage: false }));
     actions.push(Action::Pass { seconds: 47, is_outage: true });
-    for cooldown_us in [0, 60 * SECOND, HOUR] {
-        println!("a cooldown of {cooldown_us} µs");
-        let world = World { cooldown_us, now: START, ..World::default() };
+    for cooldown in [0, micros(60 * SECOND), micros(HOUR)] {
+        println!("a cooldown of {cooldown} µs");
+        let world =
+            World { cooldown: Duration::from_micros(cooldown), now: START, ..World::default() };
         assert!(search(&world.after(Action::Claim).unwrap(), &actions, 5) > 10_000);
     }
 }

@@ -8,7 +8,6 @@ use latchkey_api::overview::setup::{RENEWED_EVERY_S, ServerSetup, Setup};
 use latchkey_api::overview::status::{Finding, FindingKind, Status};
 use latchkey_api::statistics::{By, Statistics, StatisticsQuery};
 use latchkey_core::config::Rule;
-use latchkey_core::time::SECOND_US;
 use latchkey_envoy_files::Filter;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -23,7 +22,7 @@ use crate::output::{is_terminal, print_aside};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// A server that has not renewed its entry for this long has stopped.
-const SILENCE_US: u64 = 3 * RENEWED_EVERY_S * SECOND_US;
+const SILENCE: Duration = Duration::from_secs(3 * RENEWED_EVERY_S);
 
 /// What the items of the checklist are judged by. Each request to the server can fail alone, and
 /// then only the items that need its response become `Unknown`.
@@ -111,14 +110,14 @@ fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
     loop {
         sleep(POLL_INTERVAL);
         let mut setup: Setup = get(client, "/setup", &())?;
-        setup.servers.retain(|server| setup.now_us.saturating_sub(server.seen_at_us) <= SILENCE_US);
+        setup.servers.retain(|server| setup.now_us.since(server.seen_at_us) <= SILENCE);
         let recently_seen = setup.servers.len();
         // An entry has the time of its renewal, so it differs from the first one once it is
         // renewed.
         setup.servers.retain(|server| !first.servers.contains(server));
 
         let have_all_renewed = recently_seen > 0 && setup.servers.len() == recently_seen;
-        if have_all_renewed || began.elapsed() > Duration::from_micros(SILENCE_US) {
+        if have_all_renewed || began.elapsed() > SILENCE {
             return Ok(setup);
         }
     }

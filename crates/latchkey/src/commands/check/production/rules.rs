@@ -6,7 +6,7 @@
 
 use latchkey_core::config::{OnStateFailure, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
-use latchkey_core::time::DAY_US;
+use latchkey_core::time::DAY;
 use latchkey_envoy_files::{Findings, Lint, Severity};
 
 use super::judgement::ItemResult::{Fail, Question, Unknown};
@@ -94,9 +94,9 @@ fn item_of(lint: Lint) -> Option<Item> {
 }
 
 pub(super) fn retention(Rule { name, terms, key, .. }: &Rule) -> Judgement {
-    let kept_us = terms.ttl_us.min(terms.held_ttl_us);
-    let what = format!("The rule {name} keeps keys for only {}.", span(kept_us));
-    fails_if(kept_us < DAY_US && !key.is_session, what)
+    let kept = terms.ttl.min(terms.held_ttl);
+    let what = format!("The rule {name} keeps keys for only {}.", span(kept));
+    fails_if(kept < DAY && !key.is_session, what)
 }
 
 pub(super) fn unknown_outcomes(Rule { name, terms, key, .. }: &Rule) -> Judgement {

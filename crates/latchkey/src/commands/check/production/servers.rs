@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use latchkey_api::overview::setup::ServerSetup;
 use latchkey_api::overview::status::FindingKind;
 use latchkey_api::results::RequestResult;
 use latchkey_core::hex;
-use latchkey_core::time::MINUTE_US;
+use latchkey_core::time::MINUTE;
 use latchkey_envoy_files::{Endpoint, Filter};
 use sha2::{Digest as _, Sha256};
 
@@ -20,8 +21,8 @@ use super::judgement::{
 use crate::text::age;
 
 /// A night's job may run late.
-const BACKUP_AGE_MAX_US: u64 = 26 * 60 * MINUTE_US;
-const SCRAPE_AGE_MAX_US: u64 = 5 * MINUTE_US;
+const BACKUP_AGE_MAX: Duration = Duration::from_hours(26);
+const SCRAPE_AGE_MAX: Duration = Duration::from_mins(5);
 
 pub(super) fn durable_store(facts: &Facts<'_>) -> Judgement {
     if let Ok(Some(loss)) = facts.finding(FindingKind::DataLoss) {
@@ -124,9 +125,9 @@ fn may_lead_to(endpoint: &Endpoint, own: SocketAddr) -> bool {
 
 pub(super) fn backup(facts: &Facts<'_>) -> Judgement {
     let setup = known(&facts.setup)?;
-    let at_us = setup.backup_at_us.ok_or_else(|| Fail.because("Latchkey knows of no backup."))?;
-    let what = format!("The last backup was made {} ago.", age(at_us, setup.now_us));
-    fails_if(setup.now_us.saturating_sub(at_us) > BACKUP_AGE_MAX_US, what)
+    let at = setup.backup_at_us.ok_or_else(|| Fail.because("Latchkey knows of no backup."))?;
+    let what = format!("The last backup was made {} ago.", age(at, setup.now_us));
+    fails_if(setup.now_us.since(at) > BACKUP_AGE_MAX, what)
 }
 
 pub(super) fn access(facts: &Facts<'_>) -> Judgement {
@@ -143,15 +144,15 @@ pub(super) fn access(facts: &Facts<'_>) -> Judgement {
 /// while. It only counts if it has called since the new one began.
 pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
     let hashes: Vec<_> = facts.filters()?.iter().map(hash).collect();
-    let now_us = known(&facts.setup)?.now_us;
+    let now = known(&facts.setup)?.now_us;
     let mut live: Vec<_> =
         facts.servers()?.iter().flat_map(|server| &server.configurations).collect();
-    live.retain(|seen| now_us.saturating_sub(seen.seen_at_us) < MINUTE_US);
+    live.retain(|seen| now.since(seen.seen_at_us) < MINUTE);
 
     for (filter, hash) in facts.filters()?.iter().zip(&hashes) {
-        let began_us =
+        let began =
             live.iter().filter(|seen| seen.hash == *hash).map(|seen| seen.started_at_us).max();
-        let Some(began_us) = began_us else {
+        let Some(began) = began else {
             return Err(Fail.because("No gateway has used this configuration in the last minute."));
         };
 
@@ -159,7 +160,7 @@ pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
             seen.namespace == filter.config().namespace && !hashes.contains(&seen.hash)
         });
         fails_if(
-            others.any(|other| other.seen_at_us > began_us),
+            others.any(|other| other.seen_at_us > began),
             "A gateway has run another configuration in the last minute.",
         )?;
     }
@@ -175,7 +176,7 @@ pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
 pub(super) fn alerts(facts: &Facts<'_>) -> Judgement {
     let setup = known(&facts.setup)?;
     let mut scrapes = facts.servers()?.iter().filter_map(|server| server.scraped_at_us);
-    if scrapes.any(|at_us| setup.now_us.saturating_sub(at_us) < SCRAPE_AGE_MAX_US) {
+    if scrapes.any(|at| setup.now_us.since(at) < SCRAPE_AGE_MAX) {
         return Ok(());
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use latchkey_admin_api::AuditLog;
+use latchkey_core::time::StoreTime;
 use latchkey_state::Driver;
 
 use crate::serve::background::context::Context;
@@ -34,7 +35,7 @@ impl Task for SweepAuditLog {
 
         // An entry's number is its time in microseconds.
         let oldest = moment.now.0.saturating_sub(self.retention.as_secs() * 1_000_000);
-        let duplicates = self.driver.bookkeeping().duplicates.trim(oldest).await;
+        let duplicates = self.driver.bookkeeping().duplicates.trim(StoreTime(oldest)).await;
         self.log.trim(oldest).await?;
         Ok(duplicates?)
     }
