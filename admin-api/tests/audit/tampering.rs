@@ -11,7 +11,7 @@ use latchkey_api::audit::Action;
 use latchkey_state::Collection::{Audit, Chain};
 use latchkey_state::open::drive;
 use latchkey_state::stores::sqlite::SqliteStore;
-use latchkey_state::tables::side_data::Text;
+use latchkey_state::tables::Text;
 use latchkey_state::tables::{Log, LogRow};
 use latchkey_state::{Collection, Kept, Name, StoreUrl};
 use rusqlite::{Connection, params};

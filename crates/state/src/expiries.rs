@@ -20,7 +20,8 @@ use sha2::{Digest as _, Sha256};
 use tracing::warn;
 
 use crate::clocks::Moment;
-use crate::tables::side_data::{SideData, Text};
+use crate::tables::side_data::SideData;
+use crate::tables::text::Text;
 use crate::{Collection, Kept, Name, StoreError};
 
 /// How long a server may take to write an expired key's audit entry before another server tries, in

@@ -15,8 +15,8 @@ use latchkey_core::operation::{Claim, Verdict};
 use latchkey_core::record::Outcome;
 
 use super::Command;
-use super::admission::OVERLOAD_WAIT_MAX;
-use super::admission::delay::Delay;
+
+use super::admission::delay::{Delay, OVERLOAD_WAIT_MAX};
 use super::execution::{Execution, FreshResponse, NO_DEADLINE, Report, Stage};
 use super::policy::Policy;
 use crate::metric::Metric;

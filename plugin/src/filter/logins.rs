@@ -13,8 +13,6 @@ use latchkey_core::config::Login;
 use latchkey_core::request::login::{LoginCall, NoName, read_name};
 use rustc_hash::FxHashMap;
 
-use super::host::IdMap;
-use super::stream::{EndedObservation, Stream};
 use crate::time::Instant;
 
 /// A revoked credential still gets replays for this long.
@@ -43,11 +41,12 @@ pub(super) struct Question {
 }
 
 /// What goes on once its questions have their answers.
+#[derive(Clone, Copy)]
 pub(super) enum Waiter {
     /// The parked stream with this id.
     Stream(u32),
-    /// The report about an observed request that has ended.
-    Report(Box<EndedObservation>),
+    /// The parked report with this id, about an observed request that has ended.
+    Report(u32),
 }
 
 /// A call that the root context has yet to send.
@@ -76,8 +75,6 @@ struct State {
     ready: VecDeque<Waiter>,
     /// How many of the waiters are reports.
     reports: usize,
-    /// The streams that wait with a whole request, or whose next callback is still to come.
-    parked: IdMap<Stream>,
 }
 
 // === impl Question ===
@@ -175,16 +172,6 @@ impl Logins {
             state.reports = state.reports.saturating_sub(1);
         }
         Some(waiter)
-    }
-
-    pub(super) fn park(&self, id: u32, stream: Stream) {
-        if let Ok(mut state) = self.0.try_borrow_mut() {
-            state.parked.insert(id, stream);
-        }
-    }
-
-    pub(super) fn unpark(&self, id: u32) -> Option<Stream> {
-        self.0.try_borrow_mut().ok()?.parked.remove(&id)
     }
 
     /// Whether the root context has a call to send, or a waiter to go on with.

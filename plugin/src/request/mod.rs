@@ -11,10 +11,13 @@
 //! A guarded route rejects gRPC instead of passing it, because any client can pretend to use gRPC.
 
 mod admission;
+mod attributes;
 mod choice;
 mod client;
+mod decision;
 mod description;
 mod digests;
+mod enforce;
 mod errors;
 mod guarded;
 mod headers;
@@ -27,10 +30,12 @@ mod pause;
 mod plan;
 pub(crate) mod value;
 
-pub(crate) use admission::shown_client;
-pub use admission::{Admission, Attributes, Decision, admit, admit_with};
+pub use admission::{Admission, admit, admit_with};
+pub use attributes::Attributes;
 pub use choice::{BodySoFar, Undecided};
+pub use decision::Decision;
 pub use digests::Digests;
+pub(crate) use enforce::shown_client;
 pub use errors::{body_unavailable, too_large};
 pub use guarded::{Guarded, Send, derives_key, strips_retries};
 pub(crate) use guarded::{add_deliveries, context_headers};

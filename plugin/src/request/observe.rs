@@ -20,7 +20,7 @@ use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 use latchkey_core::wire::state_v1::Observation;
 
-use super::admission::{self, make_plan, shown_client};
+use super::enforce::{self, make_plan, shown_client};
 use super::errors::key_missing;
 use super::guarded::add_deliveries;
 use super::lookup::Lookup;
@@ -51,7 +51,7 @@ pub(super) fn decide(
             Ok(_) | Err(_) => Decision::Unkeyed,
         }
     } else {
-        admission::decide(index, rule, has_key?, headers, attributes)?
+        enforce::decide(index, rule, has_key?, headers, attributes)?
     };
 
     let Decision::Guard(plan) = decision else { return Ok(decision) };

@@ -7,7 +7,7 @@ use latchkey_core::label::history_name;
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Ticket};
 use latchkey_core::record::{FinalKind, OnAmbiguous};
 use latchkey_state::faulty::Fault;
-use latchkey_state::tables::side_data::Text;
+use latchkey_state::tables::Text;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 

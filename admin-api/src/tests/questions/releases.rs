@@ -5,7 +5,7 @@ use std::time::Duration;
 use latchkey_core::label::{KEYS_MAX, history_name};
 use latchkey_core::operation::FilterEvent;
 use latchkey_core::record::{FinalKind, OnAmbiguous};
-use latchkey_state::tables::side_data::Text;
+use latchkey_state::tables::Text;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::json;
 

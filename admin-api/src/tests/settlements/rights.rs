@@ -4,7 +4,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use latchkey_api::access::Role;
 use latchkey_api::keys::operations::OperationOutcome;
-use latchkey_state::tables::side_data::Text;
+use latchkey_state::tables::Text;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 use tower::ServiceExt as _;

@@ -12,7 +12,9 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::clocks::Moment;
-use crate::tables::side_data::{SideData, Text, busy};
+use crate::tables::rounds::busy;
+use crate::tables::side_data::SideData;
+use crate::tables::text::Text;
 use crate::{Collection, Kept, Name, StoreError, Value};
 
 /// How many accounts of retry budgets are cached. An uncached account costs one more round trip to

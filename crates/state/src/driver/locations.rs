@@ -31,7 +31,7 @@ use latchkey_core::transition::order::{self, names::Obstacle};
 use super::Driver;
 use super::decision::BatchOperation;
 use super::placeholders::{KeyUpdate, ReadValue};
-use crate::tables::side_data::busy;
+use crate::tables::rounds::busy;
 use crate::{Name, StoreError};
 
 /// For each claim of a batch whose key has several storage names: the storage name that the claim

@@ -53,7 +53,8 @@ use latchkey_core::transition::Safeguard;
 use crate::bookkeeping::Bookkeeping;
 use crate::clocks::{Clocks, Moment};
 use crate::stores::Risks;
-use crate::tables::side_data::{SideData, busy};
+use crate::tables::rounds::busy;
+use crate::tables::side_data::SideData;
 use crate::{Collection, Name, Store, StoreClock, StoreError, SwapResult, Write};
 
 pub use apply::Applied;

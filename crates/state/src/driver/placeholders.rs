@@ -18,7 +18,7 @@ use super::Driver;
 use crate::clocks::Moment;
 use crate::expiries::Expiry;
 use crate::formats::records;
-use crate::tables::side_data::{UPDATE_ROUNDS_MAX, busy};
+use crate::tables::rounds::{UPDATE_ROUNDS_MAX, busy};
 use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
 };

@@ -24,7 +24,7 @@ use super::recent::UNSTAMPED_MAX;
 use super::{Driver, PING_INTERVAL};
 use crate::clocks::{Moment, SILENCE};
 use crate::formats::stamps;
-use crate::tables::side_data::Text;
+use crate::tables::text::Text;
 use crate::{Collection, Kept, Name, StoreError};
 
 /// The most reports of the store's id and write time that gateways can queue for the next data loss

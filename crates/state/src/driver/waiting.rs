@@ -25,7 +25,7 @@ use latchkey_core::transition::session::Entry;
 use super::Driver;
 use crate::duplicates::Duplicate;
 use crate::formats::records::{read_record, unlisted_version};
-use crate::tables::side_data::Text;
+use crate::tables::text::Text;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 
 /// How long after its expiry the store may drop a key with an unknown outcome. The sweep reports

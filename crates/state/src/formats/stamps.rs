@@ -3,7 +3,7 @@
 
 use latchkey_core::data_loss::StoreStamp;
 
-use crate::tables::side_data;
+use crate::tables::text;
 use crate::{Collection, Entry, Kept, Name, Store, StoreError, Value};
 
 /// The error message for a store that a copy or a restore has only partly filled.
@@ -25,14 +25,14 @@ pub(crate) fn refusal(stamp: &StoreStamp) -> Option<StoreError> {
 }
 
 pub(crate) fn stamp_in(value: &Value) -> Option<StoreStamp> {
-    parse(side_data::read(value).ok()?)
+    parse(text::read(value).ok()?)
 }
 
 /// The entry that holds `stamp` (the store's id and last write time) in the shard `part`.
 #[must_use]
 pub fn stamp_entry(part: usize, stamp: &StoreStamp) -> Entry {
     let name = Name::first_in(part);
-    let value = side_data::value(&text(stamp));
+    let value = text::value(&text(stamp));
     Entry { collection: Collection::Stamps, name, value, kept: Kept::Listed }
 }
 

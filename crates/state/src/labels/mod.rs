@@ -33,7 +33,8 @@ pub(crate) use self::note::LabelNote;
 pub(crate) use self::seen::SeenHistories;
 use self::write::Expect;
 use crate::tables::dropped::Dropped;
-use crate::tables::side_data::{SideData, UPDATE_ROUNDS_MAX};
+use crate::tables::rounds::UPDATE_ROUNDS_MAX;
+use crate::tables::side_data::SideData;
 use crate::tables::write_buffer::WriteBuffer;
 use crate::{Collection, Name, StoreError, Value};
 

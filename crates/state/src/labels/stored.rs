@@ -5,12 +5,12 @@ use latchkey_core::label::{self, LabelHistory, LabelledKey};
 use latchkey_core::time::StoreTime;
 
 use super::DroppedKey;
-use crate::tables::side_data::{self, Text};
+use crate::tables::text::{self, Text};
 use crate::{Kept, Name, StoreError, Value};
 
 /// Decodes a stored history. A missing entry gives an empty history.
 pub(super) fn decode(value: Option<&Value>) -> Result<LabelHistory, StoreError> {
-    let text = value.map(side_data::read).transpose()?;
+    let text = value.map(text::read).transpose()?;
     parse(text)
 }
 
@@ -28,7 +28,7 @@ pub(super) fn client_history_name(shared: Name, client: &str) -> Name {
 pub(super) fn new_history(key: &LabelledKey) -> Option<(Value, StoreTime)> {
     let (change, _) = with_keys(None, [key].into_iter(), LabelHistory::add);
     let Text::Put(text, Kept::Until(end)) = change? else { return None };
-    Some((side_data::value(&text), end))
+    Some((text::value(&text), end))
 }
 
 /// Adds `keys` to the label's history in `text` with the function `add`, which returns whether it

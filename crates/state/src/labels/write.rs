@@ -11,7 +11,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::label::{LabelHistory, LabelledKey};
 
 use super::{LabelNote, Labels, stored};
-use crate::tables::side_data::busy;
+use crate::tables::rounds::busy;
 use crate::{Collection, Kept, Name, StoreError, Value};
 
 /// Whether the store probably has a key history for the label. A right guess saves a round trip.

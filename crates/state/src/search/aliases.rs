@@ -6,7 +6,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 
 use super::SearchIndex;
-use crate::tables::side_data;
+use crate::tables::text;
 use crate::{Collection, Name, StoreError};
 
 impl SearchIndex {
@@ -34,7 +34,7 @@ impl SearchIndex {
         for (key, value) in keys.iter().zip(values) {
             let Some(value) = value? else { continue };
             let expiries: BTreeMap<String, u64> =
-                serde_json::from_str(side_data::read(&value)?).unwrap_or_default();
+                serde_json::from_str(text::read(&value)?).unwrap_or_default();
             let identities = expiries.keys().filter_map(|identity| Identity::from_hex(identity));
             aliased.insert(*key, identities.collect());
         }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::counted::Count;
 use super::{Row, Sources, Statistic};
-use crate::tables::side_data::Text;
+use crate::tables::text::Text;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// A row of a stored minute.

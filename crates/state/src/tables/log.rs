@@ -10,7 +10,8 @@ use std::sync::atomic::Ordering;
 
 use sha2::{Digest as _, Sha256};
 
-use super::side_data::{SideData, Text, read};
+use super::side_data::SideData;
+use super::text::{Text, read};
 use crate::collections::CollectionKind;
 use crate::{Collection, Entry, Kept, Name, StoreError, Swapped, Write};
 

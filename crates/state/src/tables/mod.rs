@@ -19,9 +19,11 @@ mod encoding;
 mod expiry;
 mod log;
 mod revoked_tokens;
+pub(crate) mod rounds;
 pub mod side_data;
 mod sweep;
 mod table;
+pub(crate) mod text;
 mod update;
 pub(crate) mod write_buffer;
 
@@ -31,3 +33,4 @@ pub use revoked_tokens::RevokedTokens;
 pub use side_data::SideData;
 pub use sweep::Sweep;
 pub use table::{ListedRow, RowChange, Table};
+pub use text::Text;

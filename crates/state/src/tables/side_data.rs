@@ -10,29 +10,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use latchkey_core::network::WRITE_LIVES;
-use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
+use super::rounds::{ROUNDS_MAX, UPDATE_ROUNDS_MAX, busy};
+use super::text::{Text, read, value};
 use super::update::EntryUpdate;
 use crate::clocks::{Clocks, Moment};
 use crate::{Change, Collection, Kept, Name, Store, StoreError, SwapResult, Swapped, Value, Write};
-
-/// The format version, which is the first byte of every string value in the store. A server treats
-/// any other version as unreadable.
-const FORMAT: u8 = 1;
-
-/// The most compare-and-swap rounds before an entry is reported as busy. Each lost round is another
-/// server's success.
-pub(crate) const ROUNDS_MAX: usize = 8;
-
-/// The most compare-and-swap rounds for an entry other than a key's record.
-///
-/// All servers can write one such entry at once, such as a retry budget's account. Each write that
-/// succeeds costs the other servers a round. The caller often cannot repeat a failed update: a
-/// gateway knows nothing of a refunded retry token. So these rounds are enough for 32 servers that
-/// each write twice, after one round to read.
-pub(crate) const UPDATE_ROUNDS_MAX: usize = 2 * 32 + 1;
 
 /// A handle to the stored data other than keys' records. A clone is cheap, and shares the store and
 /// this server's estimates of the store's clocks.
@@ -52,10 +36,6 @@ pub(super) struct Remembered {
     pub(super) last_log_number: AtomicU64,
     /// The ids of the revoked tokens that this server has seen, the oldest first.
     pub(super) revoked_token_ids: Mutex<Vec<String>>,
-}
-
-pub(crate) fn busy() -> StoreError {
-    StoreError::Busy("other servers keep changing the entry. Try again".to_owned())
 }
 
 /// The result of a batch with one item.
@@ -319,41 +299,4 @@ pub struct ListedText {
     pub name: Name,
     /// The store entry's string value, or why this version of Latchkey cannot read it.
     pub text: Result<String, StoreError>,
-}
-
-/// A write or deletion of a store entry whose value is a string.
-#[derive(Debug)]
-pub enum Text {
-    /// Sets the store entry's value to this string.
-    Put(String, Kept),
-    /// Deletes the store entry.
-    Delete,
-}
-
-impl Text {
-    /// Builds a conditional write that expects no store entry under `name`. Its deadline counts
-    /// from `now`.
-    pub(crate) fn write(self, name: Name, now: StoreTime) -> Write {
-        let change = match self {
-            Self::Put(text, kept) => Change::Put(value(&text), kept),
-            Self::Delete => Change::Delete,
-        };
-        let void_after = now.plus(WRITE_LIVES);
-        Write { change, void_after, ..Write::check(name, None) }
-    }
-}
-
-/// Encodes `text` for the store, with a new version.
-pub(crate) fn value(text: &str) -> Value {
-    Value::new([&[FORMAT], text.as_bytes()].concat())
-}
-
-/// Decodes the text in a stored `value`.
-pub(crate) fn read(value: &Value) -> Result<&str, StoreError> {
-    let text = value.bytes.strip_prefix(&[FORMAT]).map(std::str::from_utf8);
-    match text {
-        Some(Ok(text)) => Ok(text),
-        Some(Err(_)) => Err(StoreError::Unreadable("it is not text".to_owned())),
-        None => Err(StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned())),
-    }
 }

@@ -13,7 +13,8 @@ use futures_util::future::BoxFuture;
 
 use super::SideData;
 use super::expiry::{EntryEnd, time_in_name};
-use super::side_data::{ListedText, Text};
+use super::side_data::ListedText;
+use super::text::Text;
 use crate::clocks::Moment;
 use crate::collections::{ExpiryRule, IfDamaged, InDoubt};
 use crate::{Collection, Name, StoreError};

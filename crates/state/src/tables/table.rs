@@ -24,7 +24,7 @@ use latchkey_core::time::StoreTime;
 use super::SideData;
 use super::encoding::{Encoding, Json};
 use super::expiry::EntryEnd;
-use super::side_data::Text;
+use super::text::Text;
 use crate::clocks::Moment;
 use crate::collections::{CollectionKind, ExpiryRule};
 use crate::{Collection, Kept, Name, StoreError};

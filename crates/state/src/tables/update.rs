@@ -10,7 +10,8 @@ use std::collections::HashMap;
 
 use latchkey_core::time::StoreTime;
 
-use super::side_data::{ROUNDS_MAX, Text, busy, read};
+use super::rounds::{ROUNDS_MAX, busy};
+use super::text::{Text, read};
 use crate::clocks::{Clocks, Moment};
 use crate::{Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
 

@@ -1,6 +1,6 @@
 //! Text entries in the store, as for tokens, login sessions and the audit log.
 
-use latchkey_state::tables::side_data::Text;
+use latchkey_state::tables::Text;
 use latchkey_state::{Change, Collection, Kept, Name, Store as _, StoreError, Value, Write};
 use tokio::task::JoinSet;
 

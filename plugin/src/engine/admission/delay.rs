@@ -12,6 +12,9 @@ use crate::engine::Engine;
 use crate::engine::execution::Stage;
 use crate::time::{Instant, millis};
 
+/// The longest that overload keeps a client waiting, well below the usual timeouts of clients.
+pub(in crate::engine) const OVERLOAD_WAIT_MAX: Duration = Duration::from_secs(10);
+
 /// A call needs up to this many turns of the event loop, if it has to connect first. So a tick that
 /// is late by this part of `state.timeout_ms` can explain a timeout.
 const TURNS_PER_CALL: u32 = 5;

@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use latchkey_core::config::{Config, Execute, ExecuteTo, Limits};
 
+use self::delay::OVERLOAD_WAIT_MAX;
 use self::queue::{NewRequest, WaitsFor};
 use self::response_sizes::ResponseSizes;
 use super::batch::OPERATIONS_MAX;
@@ -40,9 +41,6 @@ use crate::time::Instant;
 
 /// The most requests in a worker's queue. One client's usual share of it is several seconds' work.
 pub const QUEUED_MAX: u32 = 16_384;
-
-/// The longest that overload keeps a client waiting, well below the usual timeouts of clients.
-pub(super) const OVERLOAD_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// How many first claims a late worker has under way. Their work takes it some tens of ms.
 const LATE_WORKER_CLAIMS: usize = 64;

@@ -26,10 +26,14 @@ impl Running {
             }
             match self.shared.logins.next_ready() {
                 Some(Waiter::Stream(id)) if self.host.set_effective_context(id) => {
-                    Stream::submit_parked(&self.shared, id);
+                    Stream::submit_parked(&self.parked, id);
                     self.host.set_effective_context(self.id);
                 }
-                Some(Waiter::Report(ended)) => ended.report(&self.shared, self.host.as_ref()),
+                Some(Waiter::Report(id)) => {
+                    if let Some(ended) = self.parked.take_report(id) {
+                        ended.report(&self.shared, &self.parked, self.host.as_ref());
+                    }
+                }
                 Some(Waiter::Stream(_)) | None => {}
             }
         }

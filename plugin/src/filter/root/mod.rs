@@ -34,7 +34,7 @@ use super::logins::CallId;
 use super::metrics::publish_rejection;
 use super::revisions;
 use super::shared::Shared;
-use super::stream::Stream;
+use super::stream::{Parked, Stream};
 use crate::engine::{Command, Engine, Input};
 use crate::time::{Instant, millis};
 
@@ -62,6 +62,7 @@ struct Running {
     id: u32,
     host: Rc<dyn Host>,
     shared: Rc<Shared>,
+    parked: Rc<Parked>,
     engine: Engine,
     /// The `Authorization` header for calls to the server.
     authorization: Option<String>,
@@ -180,7 +181,8 @@ impl Root {
     #[must_use]
     pub fn create_http_context(&self, id: u32) -> Stream {
         let shared = self.running.as_ref().map(|running| Rc::clone(&running.shared));
-        Stream::new(id, Rc::clone(&self.host), shared)
+        let parked = self.running.as_ref().map(|running| Rc::clone(&running.parked));
+        Stream::new(id, Rc::clone(&self.host), shared, parked.unwrap_or_default())
     }
 
     /// How many requests are in flight: queued, claiming their key, running, or storing their outcome.

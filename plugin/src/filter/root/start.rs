@@ -80,6 +80,7 @@ impl Running {
             id,
             host,
             shared: Rc::new(shared),
+            parked: Rc::default(),
             engine,
             authorization: token.map(|token| format!("Bearer {token}")),
             pending: IdMap::default(),

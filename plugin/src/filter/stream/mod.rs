@@ -18,12 +18,13 @@ mod end;
 mod events;
 mod naming;
 mod observe;
+mod parked;
 mod reject;
 mod request;
 mod response;
 
 pub(super) use choosing::would_pass;
-pub(super) use observe::EndedObservation;
+pub(super) use parked::Parked;
 
 use std::rc::Rc;
 
@@ -85,6 +86,7 @@ pub struct Stream {
     host: Rc<dyn Host>,
     /// `None` if the root context has no valid configuration.
     shared: Option<Rc<Shared>>,
+    parked: Rc<Parked>,
     state: StreamState,
     /// The bytes of the incomplete request body that are charged to the memory limit in
     /// [`Shared::arriving`].
@@ -118,11 +120,17 @@ pub struct Stream {
 // === impl Stream ===
 
 impl Stream {
-    pub(super) fn new(id: u32, host: Rc<dyn Host>, shared: Option<Rc<Shared>>) -> Self {
+    pub(super) fn new(
+        id: u32,
+        host: Rc<dyn Host>,
+        shared: Option<Rc<Shared>>,
+        parked: Rc<Parked>,
+    ) -> Self {
         Self {
             id,
             host,
             shared,
+            parked,
             state: StreamState::New,
             charged_bytes: None,
             held_body: None,

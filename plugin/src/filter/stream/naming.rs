@@ -1,7 +1,7 @@
 //! Lets a request wait until its service has said who calls.
 //!
 //! Envoy has no callback for a paused stream whose body is whole. So such a stream *parks* itself in
-//! [`Shared::logins`], where the root context finds it and submits it. Envoy keeps an empty stream
+//! [`Parked`], where the root context finds it and submits it. Envoy keeps an empty stream
 //! meanwhile, which takes the real one back in its next callback.
 
 use std::rc::Rc;
@@ -10,6 +10,7 @@ use latchkey_core::config::Rule;
 use latchkey_core::hex;
 use latchkey_core::request::login::{LoginCall, NoName};
 
+use super::Parked;
 use super::attributes::route_cluster;
 use super::{Stream, StreamState};
 use crate::filter::host::Turn;
@@ -96,9 +97,11 @@ impl Stream {
             return self.reject_overloaded(shared, rule);
         }
 
-        let mut empty = Self::new(self.id, Rc::clone(&self.host), Some(Rc::clone(shared)));
+        let parked = Rc::clone(&self.parked);
+        let mut empty =
+            Self::new(self.id, Rc::clone(&self.host), Some(Rc::clone(shared)), Rc::clone(&parked));
         empty.is_parked = true;
-        shared.logins.park(self.id, std::mem::replace(self, empty));
+        parked.put_stream(self.id, std::mem::replace(self, empty));
         Turn::Pause
     }
 
@@ -113,15 +116,15 @@ impl Stream {
     /// Takes the parked stream back, if this is its empty stand-in.
     pub(super) fn unpark(&mut self) {
         if self.is_parked
-            && let Some(parked) = self.shared.as_ref().and_then(|it| it.logins.unpark(self.id))
+            && let Some(parked) = self.parked.take_stream(self.id)
         {
             *self = parked;
         }
     }
 
     /// Goes on with the parked stream `id`, whose context is active, and parks it again.
-    pub(in crate::filter) fn submit_parked(shared: &Shared, id: u32) {
-        let Some(mut stream) = shared.logins.unpark(id) else { return };
+    pub(in crate::filter) fn submit_parked(parked: &Parked, id: u32) {
+        let Some(mut stream) = parked.take_stream(id) else { return };
         stream.release_body_charge();
         if stream.submit() == Turn::Continue {
             stream.host.resume_request();
@@ -130,7 +133,7 @@ impl Stream {
         // With another open question, the stream has parked itself.
         if !stream.is_parked {
             stream.held_body = None;
-            shared.logins.park(id, stream);
+            parked.put_stream(id, stream);
         }
     }
 }

@@ -25,7 +25,7 @@ use super::transaction::Transaction;
 use crate::incidents::Incident;
 use crate::incidents::duplicates::Duplicate;
 use crate::labels::SeenHistories;
-use crate::tables::side_data::{ROUNDS_MAX, busy};
+use crate::tables::rounds::{ROUNDS_MAX, busy};
 use crate::{Answers, Collection, StoreError, Write};
 
 /// The results of a batch.

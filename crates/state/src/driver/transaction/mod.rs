@@ -37,7 +37,7 @@ use crate::expiries::Expiry;
 use crate::formats::records::{self, VersionedRecord};
 use crate::incidents::Incident;
 use crate::incidents::duplicates::Duplicate;
-use crate::tables::side_data::busy;
+use crate::tables::rounds::busy;
 use crate::{Change, Name, Purpose, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// The operations of a batch on one key. The key's record is written once for all of them.

@@ -17,7 +17,7 @@ use crate::formats::records::kept;
 use crate::formats::stamps::stamp_entry;
 use crate::statistics::{Row, minute};
 use crate::tables::Log;
-use crate::tables::side_data::value as text_value;
+use crate::tables::text::value as text_value;
 use crate::{Collection, Entry, Kept, Name, StoreError, Value};
 
 /// How often a long migration logs its progress.

@@ -5,7 +5,7 @@ use latchkey_core::record::ExecutionId;
 use latchkey_core::time::micros;
 
 use crate::engine::Input;
-use crate::engine::admission::OVERLOAD_WAIT_MAX;
+use crate::engine::admission::delay::OVERLOAD_WAIT_MAX;
 use crate::engine::tests::fixture::{Fixture, LEASE, MS, PATIENCE, answered, event, secrets};
 use crate::engine::tests::replies::*;
 use crate::request::{Decision, Headers, admit};

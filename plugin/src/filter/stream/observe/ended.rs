@@ -13,6 +13,7 @@ use crate::filter::host::Host;
 use crate::filter::logins::{Question, Waiter, open_call};
 use crate::filter::observations::BodyCopy;
 use crate::filter::shared::Shared;
+use crate::filter::stream::Parked;
 use crate::filter::stream::naming::take_answers;
 use crate::responses::retry_after;
 
@@ -26,10 +27,18 @@ pub(in crate::filter) struct EndedObservation {
 
 impl EndedObservation {
     /// Reports the request, or lets it wait for the name of its client.
-    pub(in crate::filter) fn report(self: Box<Self>, shared: &Shared, host: &dyn Host) {
+    pub(in crate::filter) fn report(
+        self: Box<Self>,
+        shared: &Shared,
+        parked: &Parked,
+        host: &dyn Host,
+    ) {
         let Some(rule) = shared.config.rules.get(self.observed.rule) else { return };
         if let Some(call) = open_call(&self.questions) {
-            if !shared.logins.wait(call, Waiter::Report(self)) {
+            let id = parked.new_report_id();
+            if shared.logins.wait(call, Waiter::Report(id)) {
+                parked.put_report(id, self);
+            } else {
                 shared.observations.count_lost(&shared.metrics, &rule.name);
             }
             return;

@@ -215,7 +215,7 @@ impl Stream {
         let questions = std::mem::take(&mut self.questions);
         let ended =
             EndedObservation { observed, status: self.response_status(), ended_at, questions };
-        Box::new(ended).report(shared, host);
+        Box::new(ended).report(shared, &self.parked, host);
     }
 
     /// Adds what only Envoy knows about a response to its `headers`: who has answered, and for
