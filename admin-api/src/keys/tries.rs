@@ -56,7 +56,7 @@ pub(super) fn record_of_try<'r>(record: &'r Record, upstream_key: &str) -> Optio
     // that Latchkey has derived does not.
     record.tries().rfind(|tried| {
         tried.upstream_key() == upstream_key
-            || tried.candidate.derived_key.eq_ignore_ascii_case(upstream_key)
+            || tried.candidate.upstream_key.eq_ignore_ascii_case(upstream_key)
     })
 }
 

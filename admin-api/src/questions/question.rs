@@ -34,7 +34,7 @@ pub struct Question<'a> {
 /// The question about the latest attempt of `record`.
 pub(crate) fn body(record: &Record, unknown: &UnknownOutcome, now: StoreTime) -> Vec<u8> {
     let question = Question {
-        key: &record.candidate.derived_key,
+        key: &record.candidate.upstream_key,
         fence: record.fence,
         attempt: record.attempt,
         subject: &record.subject,

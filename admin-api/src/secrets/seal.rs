@@ -5,7 +5,7 @@
 //! find the one with which the gateway made the record.
 
 use latchkey_api::problem::Code;
-use latchkey_core::fingerprint::{Secret, later_derived_key};
+use latchkey_core::fingerprint::{Secret, later_upstream_key};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::order::TRIES_MAX;
 use latchkey_core::record::{LocationDigest, Outcome, Record};
@@ -37,13 +37,13 @@ impl<'a> ResponseCipher<'a> {
         let id = &record.candidate.fingerprint.secret;
         let mut secrets =
             text.split_whitespace().map(|secret| Secret::new(id.clone(), secret.as_bytes()));
-        // The record's derived key (the key that the service gets) is computed from the secret, so
+        // The record's upstream key (the key that the service gets) is computed from the secret, so
         // it shows which secret made the record. The exception is an order under a rule that only
         // observes: there, that field may be only a name. Such a record falls back to the first
         // secret.
         let is_observed_try = record.is_order() && record.is_observed();
         let fallback = if is_observed_try { secrets.clone().next() } else { None };
-        let matching = secrets.find(|secret| has_derived_key(secret, identity, record));
+        let matching = secrets.find(|secret| has_upstream_key(secret, identity, record));
         if let Some(secret) = matching.or(fallback) {
             return Ok(Self { secret: [secret], identity, record });
         }
@@ -81,21 +81,21 @@ impl<'a> ResponseCipher<'a> {
     }
 }
 
-/// Whether the derived key of `record` comes from `secret`.
-fn has_derived_key(secret: &Secret, identity: Identity, record: &Record) -> bool {
-    let stored = &record.candidate.derived_key;
-    let first = secret.derived_key(&record.try_key().unwrap_or(identity));
+/// Whether the upstream key of `record` comes from `secret`.
+fn has_upstream_key(secret: &Secret, identity: Identity, record: &Record) -> bool {
+    let stored = &record.candidate.upstream_key;
+    let first = secret.upstream_key(&record.try_key().unwrap_or(identity));
     if first == *stored {
         return true;
     }
 
     // An order can have several payment requests, called tries. Without a client's key, a try's
-    // derived key also depends on how many declines came before it. So test the latest numbers that
+    // upstream key also depends on how many declines came before it. So test the latest numbers that
     // are possible.
     let Some(order) = record.of_order.as_ref().filter(|order| order.key.is_none()) else {
         return false;
     };
     let kept = u32::try_from(order.earlier.len()).unwrap_or(u32::MAX);
     let mut declines = (1..=order.dropped_declines.saturating_add(kept)).rev().take(2 * TRIES_MAX);
-    declines.any(|declines| later_derived_key(&first, declines) == *stored)
+    declines.any(|declines| later_upstream_key(&first, declines) == *stored)
 }

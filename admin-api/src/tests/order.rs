@@ -34,7 +34,7 @@ impl Order {
         subject.request_id = format!("request-{}", self.executions.get());
         subject.kind = SubjectKind::order(OrderDigest::new(None, &[b"1001".to_vec()]));
         let name = Identity::of_key(subject).unwrap_or_else(|| Identity::of(subject));
-        claim.candidates[0].derived_key = secret().derived_key(&name);
+        claim.candidates[0].upstream_key = secret().upstream_key(&name);
         claim
     }
 
@@ -70,7 +70,7 @@ impl Order {
     /// A try that gets `status`. Returns its upstream key.
     pub(super) async fn finish(&self, key: &str, status: u16) -> String {
         let ticket = self.send(key).await.expect("the request runs");
-        let upstream_key = ticket.candidate.derived_key.clone();
+        let upstream_key = ticket.candidate.upstream_key.clone();
         self.answer(ticket, status).await;
         upstream_key
     }
@@ -79,7 +79,7 @@ impl Order {
     pub(super) async fn hold(&self, key: &str) -> String {
         let ticket = self.send(key).await.expect("the request runs");
         self.world.gateway(vec![FilterEvent::Fail(fail(&ticket, FailKind::Ambiguous))]).await;
-        ticket.candidate.derived_key
+        ticket.candidate.upstream_key
     }
 
     pub(super) async fn page(&self) -> Value {

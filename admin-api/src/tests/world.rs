@@ -332,7 +332,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
         execution: ExecutionId([execution; 16]),
         candidates: vec![Candidate {
             fingerprint,
-            derived_key: derived_key(name),
+            upstream_key: upstream_key(name),
             recipe: 0,
             parts: PartDigests::default(),
         }],
@@ -391,8 +391,8 @@ pub(super) fn secret() -> Secret {
 }
 
 /// What the service gets as the key.
-pub(super) fn derived_key(name: &str) -> String {
-    secret().derived_key(&identity(name))
+pub(super) fn upstream_key(name: &str) -> String {
+    secret().upstream_key(&identity(name))
 }
 
 /// What a gateway stores.

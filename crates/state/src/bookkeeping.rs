@@ -20,8 +20,8 @@ use latchkey_core::operation::Claim;
 use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
 
+use crate::duplicates::{Duplicate, Duplicates};
 use crate::expiries::{Expiry, ExpiryNotes};
-use crate::incidents::duplicates::{Duplicate, Duplicates};
 use crate::labels::groups::LabelGroups;
 use crate::labels::{LabelNote, Labels, SeenHistories};
 use crate::search::{SearchIndex, SearchTerms};

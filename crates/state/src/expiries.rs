@@ -75,7 +75,7 @@ impl Expiry {
             rule: subject.rule.clone(),
             client: subject.client.clone(),
             label: subject.label.clone(),
-            upstream_key: record.candidate.derived_key.clone(),
+            upstream_key: record.candidate.upstream_key.clone(),
             request_id: subject.request_id.clone(),
             created_at_us: record.created_at,
             noted_at_us: moment.now,

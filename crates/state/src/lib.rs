@@ -10,7 +10,7 @@
 //! | [`tables`] | The ways to keep side data, which is everything but the records of keys. | records, the driver |
 //! | `formats` | How records and stamps (the store's id and last write time) are stored. | the driver |
 //! | `allowances` | Limits the side data that senders without authentication cause. | the driver |
-//! | `incidents` | What can go wrong with a request, and the record of [`duplicates`]. | the driver |
+//! | `incidents`, [`duplicates`] | What can go wrong with a request, and the list of those that may have run twice. | the driver |
 //! | [`labels`] | Keeps the keys that have had each label, and compares the keys of one label. | the driver |
 //! | [`expiries`] | Queues keys that have expired with an unknown outcome for the audit log. | the driver |
 //! | [`strangers`] | Evicts the keys of unauthenticated senders, oldest first. | the driver |
@@ -34,6 +34,7 @@ pub mod budgets;
 pub mod clocks;
 pub mod collections;
 pub mod driver;
+pub mod duplicates;
 pub mod endpoint;
 pub mod expiries;
 #[cfg(feature = "faulty")]
@@ -53,7 +54,7 @@ pub mod transfer;
 
 pub use clocks::Moment;
 pub use driver::{Applied, Driver};
-pub use incidents::{Incident, IncidentKind, duplicates};
+pub use incidents::{Incident, IncidentKind};
 pub use open::open;
 pub use stores::clock::StoreClock;
 pub use stores::url::StoreUrl;

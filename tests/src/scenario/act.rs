@@ -217,7 +217,7 @@ impl<'a> Act<'a> {
         Ok(())
     }
 
-    /// Checks the headers of all executions of one key: one derived key, which is not
+    /// Checks the headers of all executions of one key: one upstream key, which is not
     /// the client's own, attempts from 1, and rising fences.
     ///
     /// # Errors

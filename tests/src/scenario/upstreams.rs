@@ -69,7 +69,7 @@ pub async fn a_lost_response_is_held(act: &mut Act<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The same under `reexecute`: the retry runs as attempt 2 with the same derived key. It counts as
+/// The same under `reexecute`: the retry runs as attempt 2 with the same upstream key. It counts as
 /// a suspected duplicate.
 ///
 /// # Errors

@@ -89,9 +89,9 @@ impl<'a> SearchTerms<'a> {
         summary
     }
 
-    /// Whether the text is this try's derived key, its request id, or its client's key.
+    /// Whether the text is this try's upstream key, its request id, or its client's key.
     fn names_try(&self, identity: Identity, tried: &Record) -> bool {
-        tried.candidate.derived_key.eq_ignore_ascii_case(self.text)
+        tried.candidate.upstream_key.eq_ignore_ascii_case(self.text)
             || tried.subject.request_id.eq_ignore_ascii_case(self.text)
             || self.clients_key(identity, tried).is_some()
     }

@@ -114,7 +114,7 @@ async fn look_up(admin: &Arc<Admin>, key: &AskedKey<'_>, lookup: &Lookup, id: &s
     let record = key.attempt.record;
     let wanted = Wanted {
         label: &record.subject.label,
-        upstream_key: &record.candidate.derived_key,
+        upstream_key: &record.candidate.upstream_key,
         client: &record.subject.client,
         began: last_claim(record),
         ended: record.attempt_ended_by(),

@@ -125,7 +125,7 @@ impl ServiceReply {
         response: CallResponse,
         record: &Record,
     ) -> (Self, Option<OwnedSemaphorePermit>) {
-        let key = record.candidate.derived_key.clone();
+        let key = record.candidate.upstream_key.clone();
         let fence = record.fence;
         let subject = record.subject.clone();
         let is_long = response.permit.is_some();

@@ -24,7 +24,7 @@ pub(crate) async fn hold(world: &World, namespace: &str, key: &str) -> String {
     let [first, retry] = [1, 2].map(|execution| {
         let mut claim = claim(key, OnAmbiguous::Hold, execution);
         namespace.clone_into(&mut claim.subject.namespace);
-        claim.candidates[0].derived_key = secret().derived_key(&Identity::of(&claim.subject));
+        claim.candidates[0].upstream_key = secret().upstream_key(&Identity::of(&claim.subject));
         claim
     });
     let claims = [&first, &retry].map(|it| FilterEvent::Claim(it.clone()));

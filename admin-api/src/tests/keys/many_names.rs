@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::store_cost::{Cost, server};
 use crate::AdminSettings;
-use crate::tests::world::{World, claim, defaults, derived_key, fail, identity};
+use crate::tests::world::{World, claim, defaults, fail, identity, upstream_key};
 
 async fn cost(world: &World, query: serde_json::Value) -> Cost {
     Cost::of_post(world, "/keys/find-many", &query).await
@@ -63,7 +63,7 @@ async fn each_text_finds_what_it_finds_alone() {
     of_other_client.subject.client = "globex".to_owned();
     hold(&world, of_other_client).await;
 
-    let (upstream_key, digits) = (derived_key("held"), identity("held").to_hex());
+    let (upstream_key, digits) = (upstream_key("held"), identity("held").to_hex());
     let cases = [
         ("held", 1, true),
         ("\"held\"", 1, true),

@@ -19,7 +19,7 @@ use latchkey_state::statistics::Statistic;
 use serde_json::json;
 use tower::ServiceExt as _;
 
-use crate::tests::world::{LEASE_US, SECOND_US, World, derived_key, fail, identity};
+use crate::tests::world::{LEASE_US, SECOND_US, World, fail, identity, upstream_key};
 use crate::{Actor, Peer, audit_entry, namespaces};
 
 async fn page(world: &World, query: &str) -> KeyPage {
@@ -167,7 +167,7 @@ async fn an_open_key_is_found_by_each_of_its_names() {
         );
     }
     assert_eq!(
-        find(&world, &json!({ "text": derived_key("order-7012-left-stuck") })).await.len(),
+        find(&world, &json!({ "text": upstream_key("order-7012-left-stuck") })).await.len(),
         1,
         "the upstream key"
     );

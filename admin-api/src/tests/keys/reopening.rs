@@ -47,7 +47,7 @@ async fn a_failed_payment_frees_its_order_and_a_late_copy_of_the_call_changes_no
 async fn the_caller_has_to_come_again_until_the_try_has_an_answer_that_the_server_finds() {
     let order = Order::start().await;
     let ticket = order.send("card-a").await.unwrap();
-    let upstream_key = ticket.candidate.derived_key.clone();
+    let upstream_key = ticket.candidate.upstream_key.clone();
     let other_server = order.world.restarted().await;
     assert_eq!(reopen(&other_server, &upstream_key).await, "409 live, again");
     order.answer(ticket, 202).await;
@@ -64,7 +64,7 @@ async fn only_orders_in_the_tokens_namespaces_are_reopened() {
         Rights { namespaces: vec!["cards".to_owned()], ..Rights::everywhere(Role::Operator, true) };
     let outsider = order.world.for_user("otto", rights).await;
     assert_eq!(reopen(&outsider, &pending).await, "409 not_found_yet, again");
-    let plain_key = order.world.complete("no-order").await.candidate.derived_key;
+    let plain_key = order.world.complete("no-order").await.candidate.upstream_key;
     assert_eq!(reopen(&order.world, &plain_key).await, "409 not_found_yet, again");
     for invalid in ["", "a\nb", &"a".repeat(256)] {
         let body = json!({ "upstream_key": invalid, "reason": "a test" });

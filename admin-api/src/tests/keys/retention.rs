@@ -9,7 +9,7 @@ use latchkey_core::time::micros;
 use serde_json::{Value, json};
 
 use crate::audit_expiries;
-use crate::tests::world::{Response, SECOND_US, World, derived_key, fail, identity};
+use crate::tests::world::{Response, SECOND_US, World, fail, identity, upstream_key};
 
 async fn change(world: &World, action: &str, mut body: Value) -> Response {
     (body["seen"], body["reason"]) = (world.seen("a").await, json!("a test"));
@@ -82,7 +82,7 @@ async fn an_undecided_expiry_is_one_audit_entry_without_the_clients_key() {
     let key = entry.expired_key.unwrap();
     assert_eq!(
         (&*key.client, &*key.rule, key.upstream_key),
-        ("acme", "payments", derived_key("a"))
+        ("acme", "payments", upstream_key("a"))
     );
     let listed = world.get("/audit?subject=label-of-a").await;
     assert_eq!(listed["entries"].as_array().unwrap().len(), 1);

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::tests::auth::namespaces::only;
 use crate::tests::keys::failures;
-use crate::tests::world::{SECOND_US, World, claim, derived_key, fail, identity, outcome};
+use crate::tests::world::{SECOND_US, World, claim, fail, identity, outcome, upstream_key};
 use crate::{Actor, audit_entry};
 
 /// Each world begins on this day, at 08:00 UTC.
@@ -105,7 +105,7 @@ async fn an_entry_names_its_request_and_a_repeated_claim_adds_none() {
     assert_eq!(entry["label"], "label-of-a");
     assert_eq!(entry["client"], "acme");
     assert_eq!(entry["rule"], "payments");
-    assert_eq!(entry["upstream_key"], derived_key("a"));
+    assert_eq!(entry["upstream_key"], upstream_key("a"));
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ use super::{
     why_left_to_person,
 };
 use crate::secrets::seal::ResponseCipher;
-use crate::tests::world::{World, claim, defaults, derived_key, fail, identity};
+use crate::tests::world::{World, claim, defaults, fail, identity, upstream_key};
 use crate::{QuestionCount, host_of};
 
 async fn stored_outcome(world: &World, name: &str) -> Outcome {
@@ -37,7 +37,7 @@ async fn a_question_describes_the_attempt_and_still_working_decides_nothing() {
         "type": "latchkey.question",
         "timestamp": "2027-01-15T08:00:02Z",
         "data": {
-            "key": derived_key("a"), "fence": ticket.fence.0, "attempt": 1, "label": "label-of-a",
+            "key": upstream_key("a"), "fence": ticket.fence.0, "attempt": 1, "label": "label-of-a",
             "client": "acme", "rule": "payments", "namespace": "prod", "request": "POST /payments",
             "request_id": "request-of-a", "reason": "unclear_status", "last_status": 500,
             "first_attempt_at": "2027-01-15T08:00:00Z", "last_attempt_at": "2027-01-15T08:00:00Z",

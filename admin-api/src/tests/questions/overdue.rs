@@ -15,7 +15,7 @@ use super::{
     why_left_to_person,
 };
 use crate::tests::auth::namespaces::only;
-use crate::tests::world::{World, claim, derived_key, fail, identity};
+use crate::tests::world::{World, claim, fail, identity, upstream_key};
 
 /// Holds a key that stays for a day.
 async fn hold(world: &World, name: &str) {
@@ -76,7 +76,7 @@ async fn overdue_keys_get_a_question_a_minute_after_all_others_and_the_youngest_
     pass(&world, PATIENCE.as_secs()).await;
     hold(&world, "new").await;
     ask(&mut asker).await;
-    assert_eq!(service.questions.borrow()[0]["data"]["key"], derived_key("new"));
+    assert_eq!(service.questions.borrow()[0]["data"]["key"], upstream_key("new"));
     let release = json!({ "seen": world.seen("new").await, "reason": "it is in the way" });
     world.post(&format!("/keys/{}/release", identity("new").to_hex()), &release).await;
 
@@ -86,7 +86,7 @@ async fn overdue_keys_get_a_question_a_minute_after_all_others_and_the_youngest_
     }
     let asked = service.questions.borrow().clone();
     let keys: Vec<_> = asked[1..].iter().map(|it| it["data"]["key"].as_str().unwrap()).collect();
-    assert_eq!(keys, ["old", "oldest"].map(derived_key));
+    assert_eq!(keys, ["old", "oldest"].map(upstream_key));
     let history = questions(&world, "old").await;
     let pause_s = history.next_at_us.unwrap().since(history.answers[0].at_us).as_secs();
     assert!((45..=60).contains(&pause_s), "{pause_s}");

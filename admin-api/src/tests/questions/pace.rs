@@ -14,7 +14,7 @@ use super::{
     is_held, pass, questions, says, start,
 };
 use crate::questions::history::QUESTION;
-use crate::tests::world::{SECOND_US, World, claim, derived_key};
+use crate::tests::world::{SECOND_US, World, claim, upstream_key};
 
 async fn hold_many(world: &World, count: usize) {
     for number in 0..count {
@@ -116,7 +116,7 @@ async fn a_failing_service_gets_probes_and_3000_keys_are_decided_soon_after_its_
 async fn keys_that_always_fail_do_not_hold_up_a_new_key() {
     let (world, mut asker, service) = start(says("done")).await;
     service.respond(|question| {
-        let is_new = question["data"]["key"] == derived_key("new");
+        let is_new = question["data"]["key"] == upstream_key("new");
         if is_new {
             answer_to(question, &says("done")).into_response()
         } else {

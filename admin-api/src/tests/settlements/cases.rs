@@ -4,7 +4,7 @@ use latchkey_core::record::ExecutionId;
 use latchkey_settlements::encode_file;
 use serde_json::{Value, json};
 
-use super::super::world::{SECOND_US, World, derived_key, identity};
+use super::super::world::{SECOND_US, World, identity, upstream_key};
 use super::formats::{Format, Sheet, zip};
 use super::requests::{End, request, send, state_of};
 use super::{finish, try_preview};
@@ -94,7 +94,7 @@ impl Case {
 
     fn text(&self) -> String {
         let lines =
-            self.lines.replace("@upstream", &derived_key("stuck")).replace('@', "2027-01-15 ");
+            self.lines.replace("@upstream", &upstream_key("stuck")).replace('@', "2027-01-15 ");
         format!("{}\n{lines}\n", self.header)
     }
 

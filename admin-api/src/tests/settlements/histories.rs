@@ -80,7 +80,7 @@ impl Simulation {
         let mut key = request(&format!("key-{}", self.keys.len()), &order);
         if self.below(4) == 0 {
             key.subject.client = "globex".to_owned();
-            key.candidates[0].derived_key = secret().derived_key(&Identity::of(&key.subject));
+            key.candidates[0].upstream_key = secret().upstream_key(&Identity::of(&key.subject));
         }
         if self.below(8) == 0 {
             key.subject.rule = "wallets".to_owned();
@@ -123,7 +123,7 @@ impl Simulation {
             if attempt.ended_at_us <= exported_at_us {
                 let key = &self.keys[attempt.key];
                 let (order, client) = (&key.subject.label, &key.subject.client);
-                let upstream_key = &key.candidates[0].derived_key;
+                let upstream_key = &key.candidates[0].upstream_key;
                 let status = if attempt.is_charged { "Paid" } else { "Failed" };
                 let created = &time(attempt.began_at_us)[..19];
                 writeln!(file, "p{number},{order},{upstream_key},{client},{status},{created}")

@@ -1,4 +1,4 @@
-//! Computes the fingerprint by which requests are compared, and the derived key that the upstream
+//! Computes the fingerprint by which requests are compared, and the upstream key that the upstream
 //! gets.
 //!
 //! A fingerprint is SHA-256 over a version byte and the length-framed parts of a request, then HMAC
@@ -35,7 +35,7 @@ pub use parts::PartDigests;
 pub use query::without as query_without;
 pub(crate) use query::{decoded, in_brackets};
 pub use recipe::{BodyMode, DottedNames, HostMode, Recipe};
-pub use secret::{MASK, Secret, later_derived_key};
+pub use secret::{MASK, Secret, later_upstream_key};
 
 use subtle::ConstantTimeEq;
 
@@ -94,7 +94,7 @@ pub struct Candidate {
     /// The request's fingerprint.
     pub fingerprint: Fingerprint,
     /// What every execution of the key sends to the upstream as `Idempotency-Key`.
-    pub derived_key: String,
+    pub upstream_key: String,
     /// The [`Recipe::checksum`] of the fingerprint's settings, or 0 if it is unknown, as in old
     /// records.
     pub recipe: u32,
@@ -106,7 +106,7 @@ pub struct Candidate {
 impl PartialEq for Candidate {
     fn eq(&self, other: &Self) -> bool {
         self.fingerprint == other.fingerprint
-            && self.derived_key == other.derived_key
+            && self.upstream_key == other.upstream_key
             && self.recipe == other.recipe
     }
 }
@@ -118,7 +118,7 @@ impl Candidate {
         // Also compare the upstream keys derived from the secrets, to detect different secrets with
         // one id.
         self.fingerprint.secret == other.fingerprint.secret
-            && self.derived_key == other.derived_key
+            && self.upstream_key == other.upstream_key
             && (self.recipe == other.recipe || self.recipe == 0 || other.recipe == 0)
     }
 }

@@ -74,7 +74,7 @@ impl Secret {
     /// key's `identity`. It is the same for every execution of a key, providers accept its format,
     /// and outsiders cannot guess it.
     #[must_use]
-    pub fn derived_key(&self, identity: &Identity) -> String {
+    pub fn upstream_key(&self, identity: &Identity) -> String {
         uuid(self.keyed(b"derived key", &identity.0))
     }
 
@@ -133,7 +133,7 @@ impl Secret {
 /// The upstream's idempotency key for an order whose client sends no key, after this many
 /// `declines` of the order. `first` is the upstream's key before any decline.
 #[must_use]
-pub fn later_derived_key(first: &str, declines: u32) -> String {
+pub fn later_upstream_key(first: &str, declines: u32) -> String {
     uuid(framed_digest([first.as_bytes(), &declines.to_be_bytes()]))
 }
 

@@ -150,10 +150,10 @@ fn the_fingerprint_ignores_excluded_query_parameters() {
 }
 
 #[test]
-fn secrets_give_different_fingerprints_and_derived_keys() {
+fn secrets_give_different_fingerprints_and_upstream_keys() {
     let made = |secret: &[u8]| {
         let secret = Secret::new("a".into(), secret);
-        (secret.fingerprint(&digest(&BASE)), secret.derived_key(&Identity([7; 32])))
+        (secret.fingerprint(&digest(&BASE)), secret.upstream_key(&Identity([7; 32])))
     };
     assert_ne!(made(b"one").0, made(b"two").0);
     assert_ne!(made(b"one").1, made(b"two").1);
@@ -161,8 +161,8 @@ fn secrets_give_different_fingerprints_and_derived_keys() {
 }
 
 #[test]
-fn the_derived_key_is_a_uuid_of_version_8() {
-    let key = Secret::new("a".into(), b"one").derived_key(&Identity([7; 32]));
+fn the_upstream_key_is_a_uuid_of_version_8() {
+    let key = Secret::new("a".into(), b"one").upstream_key(&Identity([7; 32]));
     assert_eq!(key.len(), 36);
     assert_eq!(key.as_bytes()[14], b'8');
     assert!(b"89ab".contains(&key.as_bytes()[19]));
@@ -174,8 +174,8 @@ fn the_digests_of_existing_fingerprint_versions_never_change() {
         let digest = recipe.digest(request);
         let secret = Secret::new("a".into(), b"one");
         let print = secret.fingerprint_of(&digest);
-        let derived_key = secret.derived_key(&Identity([7; 32]));
-        format!("{} {} {derived_key}", print.version, hex::encode(&print.digest))
+        let upstream_key = secret.upstream_key(&Identity([7; 32]));
+        format!("{} {} {upstream_key}", print.version, hex::encode(&print.digest))
     };
     let made = |recipe: &Recipe| made_of(recipe, &BASE);
     insta::assert_snapshot!(

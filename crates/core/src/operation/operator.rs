@@ -74,10 +74,10 @@ pub enum OperatorEvent {
         is_order_paid_twice: bool,
     },
     /// The service says that a pending payment has failed, so its order can be paid again.
-    /// `derived_key` identifies that payment, so the record's version in [`Seen`] is not compared.
+    /// `upstream_key` identifies that payment, so the record's version in [`Seen`] is not compared.
     Reopen {
         /// The idempotency key that the service got for the failed payment.
-        derived_key: String,
+        upstream_key: String,
         /// The fencing token of the latest attempt that the service had received when the payment
         /// failed.
         fence: Option<Fence>,

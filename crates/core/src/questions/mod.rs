@@ -6,7 +6,7 @@
 //! unknown. But it goes on asking, once a minute, for as long as the unknown outcome blocks the
 //! key.
 //!
-//! The service is never asked about an observe-mode request, which had no derived key and no
+//! The service is never asked about an observe-mode request, which had no upstream key and no
 //! fencing token.
 
 mod asked_rules;

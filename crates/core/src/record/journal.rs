@@ -104,7 +104,7 @@ impl Record {
     pub fn upstream_key(&self) -> &str {
         let is_order_without_key = self.is_order() && self.subject.key.is_empty();
         let has_clients_key = self.is_observed() && !is_order_without_key;
-        if has_clients_key { &self.subject.key } else { &self.candidate.derived_key }
+        if has_clients_key { &self.subject.key } else { &self.candidate.upstream_key }
     }
 
     /// The idempotency key that the service got, if it is safe to log and display. Empty in observe
@@ -124,16 +124,16 @@ impl Record {
         }
 
         let header = self.subject.key_header.as_deref();
-        let derived_key = self.candidate.derived_key.as_str();
+        let upstream_key = self.candidate.upstream_key.as_str();
         let clients_key = (header.unwrap_or_default(), self.subject.key.as_str());
         // In observe mode the request passed unchanged. A rule that keeps the client's key sends
-        // the derived key in a header of its own. Otherwise the derived key replaces the client's.
+        // the upstream key in a header of its own. Otherwise the upstream key replaces the client's.
         let mut sent = if self.is_observed() {
             vec![clients_key]
         } else if self.terms.derives_key == Some(false) {
-            vec![clients_key, ("idempotency-operation", derived_key)]
+            vec![clients_key, ("idempotency-operation", upstream_key)]
         } else {
-            vec![(header.unwrap_or("idempotency-key"), derived_key)]
+            vec![(header.unwrap_or("idempotency-key"), upstream_key)]
         };
 
         sent.retain(|(header, value)| !header.is_empty() && !value.is_empty());

@@ -2,14 +2,14 @@
 //! gateway derived.
 //!
 //! Some services repeat the key for clients to verify (Adyen, "API idempotency"). The service got
-//! the derived key, which the client has never seen. Only headers for keys change: in `Location`,
-//! in `X-Payment-Id` or in the body, the derived key may be the name of what the service has made.
+//! the upstream key, which the client has never seen. Only headers for keys change: in `Location`,
+//! in `X-Payment-Id` or in the body, the upstream key may be the name of what the service has made.
 
 use latchkey_basics::sort::sort;
 
 use crate::http::syntax::is_valid;
 
-/// The idempotency key that a client sent, and the derived key that the service got instead.
+/// The idempotency key that a client sent, and the upstream key that the service got instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyEcho {
     /// The derived idempotency key that the service got.
@@ -52,7 +52,7 @@ impl KeyEcho {
         name.contains("idempoten") || self.headers.iter().any(|header| header == name)
     }
 
-    /// Whether a header value has the derived key. A service may add quotes, or print the UUID in
+    /// Whether a header value has the upstream key. A service may add quotes, or print the UUID in
     /// capitals. Envoy may join two lines with a comma.
     fn is_derived(&self, line: &[u8]) -> bool {
         let key = self.derived.as_bytes();

@@ -106,12 +106,12 @@ fn may_take_key(record: &Record, claim: &Claim) -> bool {
     !has_claimed_before && !claim.waited
 }
 
-/// The claim's fingerprint under the record's secret. The upstream must see the same derived key as
-/// before, and the derived key depends on the secret.
+/// The claim's fingerprint under the record's secret. The upstream must see the same upstream key as
+/// before, and the upstream key depends on the secret.
 fn candidate_with_same_secret<'a>(record: &Record, claim: &'a Claim) -> Option<&'a Candidate> {
     let stored = &record.candidate;
     claim.candidates.iter().find(|candidate| {
-        candidate.derived_key == stored.derived_key
+        candidate.upstream_key == stored.upstream_key
             && candidate.fingerprint.secret == stored.fingerprint.secret
     })
 }

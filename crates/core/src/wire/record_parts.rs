@@ -42,7 +42,7 @@ pub(super) fn encode_candidate(candidate: Candidate) -> wire::Candidate {
         part_digests: digests,
         header_digests: header_digests.collect(),
         fingerprint: Some(encode_fingerprint(candidate.fingerprint)),
-        derived_key: candidate.derived_key,
+        upstream_key: candidate.upstream_key,
         recipe: candidate.recipe,
     }
 }
@@ -60,7 +60,7 @@ pub(super) fn decode_candidate(candidate: Option<wire::Candidate>) -> Decoded<Ca
     Ok(Candidate {
         parts: PartDigests { digests: candidate.part_digests, headers },
         fingerprint: decode_fingerprint(fingerprint)?,
-        derived_key: text(candidate.derived_key, "derived_key")?,
+        upstream_key: text(candidate.upstream_key, "upstream_key")?,
         recipe: candidate.recipe,
     })
 }

@@ -472,7 +472,7 @@ pub struct Candidate {
     #[prost(message, optional, tag = "1")]
     pub fingerprint: ::core::option::Option<Fingerprint>,
     #[prost(string, tag = "2")]
-    pub derived_key: ::prost::alloc::string::String,
+    pub upstream_key: ::prost::alloc::string::String,
     /// A checksum of the fields that the fingerprint covers. 0 if it is unknown.
     #[prost(fixed32, tag = "3")]
     pub recipe: u32,
@@ -580,7 +580,7 @@ pub struct Subject {
     /// If `outcomes` name a path in `Location`: the hosts of that path, with spaces between them.
     #[prost(string, optional, tag = "16")]
     pub own_hosts: ::core::option::Option<::prost::alloc::string::String>,
-    /// The header in which the service gets its key. Empty if there is none. Without it, a derived key is in `Idempotency-Key`.
+    /// The header in which the service gets its key. Empty if there is none. Without it, an upstream key is in `Idempotency-Key`.
     #[prost(string, optional, tag = "17")]
     pub key_header: ::core::option::Option<::prost::alloc::string::String>,
     /// Whether the fingerprint covers a credential.

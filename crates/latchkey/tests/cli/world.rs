@@ -157,7 +157,7 @@ impl World {
         let reply = self.send(order, FilterEvent::Claim(claim.clone()));
         let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
         let ticket = claim.ticket(claimed);
-        let upstream_key = ticket.candidate.derived_key.clone();
+        let upstream_key = ticket.candidate.upstream_key.clone();
         let outcome = Sealed { status, kind: FinalKind::of(status, None), ..Sealed::default() };
         self.send(order, FilterEvent::Complete { ticket, outcome });
         upstream_key
@@ -224,13 +224,13 @@ pub(crate) fn identity(key: &str) -> String {
 
 fn claim(key: &str) -> Claim {
     let identity = Identity::from_hex(&identity(key)).unwrap();
-    let derived_key = Secret::new("1".to_owned(), SECRET.as_bytes()).derived_key(&identity);
+    let upstream_key = Secret::new("1".to_owned(), SECRET.as_bytes()).upstream_key(&identity);
     let fingerprint = Fingerprint { version: 1, secret: "1".to_owned(), digest: [7; 32] };
     Claim {
         execution: ExecutionId([1; 16]),
         candidates: vec![Candidate {
             fingerprint,
-            derived_key,
+            upstream_key,
             recipe: 0,
             parts: PartDigests::default(),
         }],

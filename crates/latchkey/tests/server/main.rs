@@ -36,7 +36,7 @@ fn claim(execution: u8) -> Vec<u8> {
         candidates: vec![Candidate {
             fingerprint: Fingerprint { version: 1, secret: "a".into(), digest: [1; 32] },
             recipe: 0,
-            derived_key: "derived".into(),
+            upstream_key: "derived".into(),
             parts: PartDigests::default(),
         }],
         terms: Terms {

@@ -18,8 +18,8 @@ use latchkey_core::transition::{self, Env, Step};
 
 use crate::Name;
 use crate::bookkeeping::SideUpdates;
+use crate::duplicates::Duplicate;
 use crate::incidents::Incident;
-use crate::incidents::duplicates::Duplicate;
 use crate::labels::LabelNote;
 use crate::search::SearchTerms;
 

@@ -13,8 +13,8 @@ use latchkey_core::wire::encode_record;
 
 use super::Driver;
 use super::recent::{CheckResult, TrackedWrite};
+use crate::duplicates::Duplicate;
 use crate::formats::records::{self, VersionedRecord};
-use crate::incidents::duplicates::Duplicate;
 use crate::incidents::{Incident, IncidentKind};
 use crate::{Change, SwapResult, Swapped, Value, Write};
 
@@ -129,7 +129,7 @@ impl Repetition {
             rule = subject.rule,
             client = subject.client,
             request_id = subject.request_id,
-            upstream_key = self.record.candidate.derived_key,
+            upstream_key = self.record.candidate.upstream_key,
             "a request ran again, because the store had lost its key"
         );
         Incident::new(Identity(name.0), subject, IncidentKind::SuspectedDuplicate)

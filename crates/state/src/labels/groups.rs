@@ -15,8 +15,8 @@ use latchkey_core::label::second_success::second_successes;
 use latchkey_core::record::{Record, Subject};
 use tracing::warn;
 
+use crate::duplicates::{Duplicate, Duplicates};
 use crate::formats::records;
-use crate::incidents::duplicates::{Duplicate, Duplicates};
 use crate::labels::{Labels, SeenHistories};
 use crate::tables::side_data::SideData;
 use crate::{Collection, Name, StoreError, Swapped, Write};

@@ -1,7 +1,7 @@
 //! Chooses the search terms under which a completed key is indexed.
 //!
 //! Operators search by the client's key, the label (such as an order number), the request id, or
-//! the key that the upstream got (`derived_key`). An `Item` maps one term to the key's identity.
+//! the key that the upstream got (`upstream_key`). An `Item` maps one term to the key's identity.
 
 use latchkey_core::record::{Record, Subject};
 
@@ -18,7 +18,7 @@ impl SearchTerms {
     /// supplies that.
     pub(crate) fn of(identity: Name, record: &Record, key: &str) -> Self {
         let Subject { label, request_id, .. } = &record.subject;
-        let mut terms = vec![key, label, request_id, &record.candidate.derived_key];
+        let mut terms = vec![key, label, request_id, &record.candidate.upstream_key];
 
         // An order's record has a *try* for each key that has tried to pay it, the current one
         // last.
@@ -29,7 +29,7 @@ impl SearchTerms {
         let earlier_max = if record.has_stored_success() { usize::MAX } else { 1 };
         for earlier in record.tries().rev().skip(1).take(earlier_max) {
             let Subject { key, request_id, .. } = &earlier.subject;
-            terms.extend([key, request_id, &earlier.candidate.derived_key].map(String::as_str));
+            terms.extend([key, request_id, &earlier.candidate.upstream_key].map(String::as_str));
         }
 
         let mut items = Vec::new();

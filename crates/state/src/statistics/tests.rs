@@ -77,7 +77,7 @@ fn candidate() -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: "a".into(), digest: [1; 32] };
     Candidate {
         fingerprint,
-        derived_key: "derived".into(),
+        upstream_key: "derived".into(),
         recipe: 0,
         parts: PartDigests::default(),
     }

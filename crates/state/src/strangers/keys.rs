@@ -88,7 +88,7 @@ impl Strangers {
                 rule = subject.rule,
                 request_id = subject.request_id,
                 label = subject.label,
-                upstream_key = record.candidate.derived_key,
+                upstream_key = record.candidate.upstream_key,
                 "dropped a key with an unknown outcome, because its rule has reached \
                  `stranger_keys_max`. A retry will run. Check the request in your service"
             );

@@ -45,7 +45,7 @@ async fn keys_that_a_gateway_or_an_operator_has_completed_are_found_by_each_sear
     world.operate(2, OperatorEvent::Resolve { outcome: response(2), force: true }).await;
     world.win(3, 3).await;
     world.driver().bookkeeping().search.flush().await.unwrap();
-    let upstream_key = world.record(1).await.unwrap().candidate.derived_key;
+    let upstream_key = world.record(1).await.unwrap().candidate.upstream_key;
     for name in [subject().key, subject().request_id, upstream_key] {
         assert_eq!(found(&world, &name).await, [identity(1), identity(2)], "{name}");
     }

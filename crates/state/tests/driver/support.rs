@@ -196,7 +196,7 @@ pub(crate) fn candidate(request: u8, secret: &str) -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: secret.to_owned(), digest };
     Candidate {
         fingerprint,
-        derived_key: format!("derived-{secret}"),
+        upstream_key: format!("derived-{secret}"),
         recipe: 0,
         parts: PartDigests::default(),
     }

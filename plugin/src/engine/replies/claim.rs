@@ -60,7 +60,7 @@ impl Execution {
         let is_on_order = self.claim.subject.is_order();
         self.claim.candidates.iter().any(|own| {
             own.fingerprint == granted.fingerprint
-                && (own.derived_key == granted.derived_key || is_on_order)
+                && (own.upstream_key == granted.upstream_key || is_on_order)
         })
     }
 

@@ -3,7 +3,7 @@
 //!
 //! In *detached* mode the filter calls the upstream itself. In *attached* mode it lets Envoy's
 //! router forward the paused request. A *ticket* is the granted claim. The upstream usually gets a
-//! *derived key*, which the gateway computes, in place of the client's idempotency key.
+//! *upstream key*, which the gateway computes, in place of the client's idempotency key.
 //!
 //! An *execution* is the filter's work on one request. Its *claim* is the server's permission to
 //! run it, which lasts for a *lease*. Each run of a key is an *attempt*, and has a *fence*: a
@@ -16,7 +16,7 @@ use std::rc::Rc;
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::operation::Ticket;
 use latchkey_core::request::headers::{
-    NO_PER_TRY_TIMEOUT, NOT_ENCODED, SENT_ONCE, ours, with_derived_key,
+    NO_PER_TRY_TIMEOUT, NOT_ENCODED, SENT_ONCE, ours, with_upstream_key,
 };
 use latchkey_core::request::key_echo::KeyEcho;
 
@@ -73,22 +73,22 @@ impl Engine {
 }
 
 impl Execution {
-    /// What is needed to give the client its own key back, if the upstream echoes the derived key
+    /// What is needed to give the client its own key back, if the upstream echoes the upstream key
     /// in a response header. `None` without a ticket.
     fn key_echo_for(&self, request: &Request, rule: &Rule) -> Option<KeyEcho> {
-        let derived_key = &self.ticket()?.candidate.derived_key;
+        let upstream_key = &self.ticket()?.candidate.upstream_key;
 
-        let sent = self.key_to_echo(request, rule, derived_key);
+        let sent = self.key_to_echo(request, rule, upstream_key);
 
         Some(KeyEcho {
-            derived: derived_key.clone(),
+            derived: upstream_key.clone(),
             headers: rule.keys().flat_map(|key| key.headers.iter().cloned()).collect(),
             sent,
         })
     }
 
-    /// The key that the client gets back in place of `derived_key`: its own, as it has sent it.
-    fn key_to_echo(&self, request: &Request, rule: &Rule, derived_key: &str) -> Vec<u8> {
+    /// The key that the client gets back in place of `upstream_key`: its own, as it has sent it.
+    fn key_to_echo(&self, request: &Request, rule: &Rule, upstream_key: &str) -> Vec<u8> {
         // Prefer a header that the rule reads. `client_key` can also have `Idempotency-Key`.
         for (name, key) in &request.client_key {
             if rule.keys().any(|source| source.headers.contains(name)) {
@@ -100,10 +100,10 @@ impl Execution {
         }
 
         // If the request has no key at all, or the key is a credential, the response keeps the
-        // derived key.
+        // upstream key.
         let key = &self.claim.subject.key;
         if key.is_empty() || rule.key.is_credential {
-            return derived_key.as_bytes().to_vec();
+            return upstream_key.as_bytes().to_vec();
         }
 
         // The key came from elsewhere, such as the body.
@@ -167,8 +167,8 @@ impl Execution {
 
 /// Shows the upstream the same key in all attempts, also if the rule has changed between them.
 ///
-/// Say that attempt 1 of `order-7` sent the client's own key, and the rule now sends derived keys.
-/// An upstream that removes duplicates would take a derived key for a new payment. So the settings
+/// Say that attempt 1 of `order-7` sent the client's own key, and the rule now sends upstream keys.
+/// An upstream that removes duplicates would take an upstream key for a new payment. So the settings
 /// in the record decide, and attempt 2 sends `order-7` again.
 fn set_key_headers(
     request: &mut Request,
@@ -179,25 +179,25 @@ fn set_key_headers(
     let client_key = &request.client_key;
     let rule_derives_key = derives_key(rule);
     // Older records do not store this setting, and then the rule decides.
-    let sends_derived_key = ticket.terms.derives_key.unwrap_or(rule_derives_key);
+    let sends_upstream_key = ticket.terms.derives_key.unwrap_or(rule_derives_key);
 
     // Rebuild the idempotency key headers, which were prepared for the current rule. They are wrong
-    // if the record and the rule disagree on whether to send the client's key or a derived key.
+    // if the record and the rule disagree on whether to send the client's key or an upstream key.
     // They may also be wrong if the client used the key header of a previous version of the rule.
-    let may_use_previous_header = !sends_derived_key && !rule.previous.is_empty();
-    if sends_derived_key != rule_derives_key || may_use_previous_header {
+    let may_use_previous_header = !sends_upstream_key && !rule.previous.is_empty();
+    if sends_upstream_key != rule_derives_key || may_use_previous_header {
         remove_headers(&mut request.send, client_key);
-        if !sends_derived_key {
+        if !sends_upstream_key {
             our_headers.extend(client_key.iter().cloned());
         }
     }
 
-    let derived_key = &ticket.candidate.derived_key;
-    if sends_derived_key {
-        our_headers.extend(with_derived_key(rule, request.upstream_key, derived_key, client_key));
+    let upstream_key = &ticket.candidate.upstream_key;
+    if sends_upstream_key {
+        our_headers.extend(with_upstream_key(rule, request.upstream_key, upstream_key, client_key));
     } else {
-        // The upstream gets the client's key, and the derived key in a header of its own.
-        our_headers.push((ours::OPERATION.to_owned(), derived_key.clone()));
+        // The upstream gets the client's key, and the upstream key in a header of its own.
+        our_headers.push((ours::OPERATION.to_owned(), upstream_key.clone()));
     }
 }
 

@@ -22,13 +22,13 @@ fn values<'a>(call: &'a Call, name: &str) -> Vec<&'a str> {
 #[test]
 fn the_request_goes_to_the_routes_cluster_with_one_copy_of_each_idempotency_header() {
     let mut it = Fixture::greeted();
-    let derived_key = it.request("k1", b"").claim.candidates[0].derived_key.clone();
+    let upstream_key = it.request("k1", b"").claim.candidates[0].upstream_key.clone();
     let call = it.running("k1").call;
     assert_eq!((call.cluster.as_str(), call.timeout_ms), ("upstream", 60_000 + 300_000));
     assert_eq!(call.body, b"pay k1");
     assert_eq!(values(&call, ":method"), ["POST"]);
     assert_eq!(values(&call, "x-note"), ["as sent"]);
-    assert_eq!(values(&call, "idempotency-key"), [derived_key]);
+    assert_eq!(values(&call, "idempotency-key"), [upstream_key]);
     assert_eq!(values(&call, "idempotency-attempt"), ["1"]);
     assert_eq!(values(&call, "idempotency-fence"), [FENCE.to_string()]);
     assert_eq!(it.counts, [Metric::FirstExecutions]);
@@ -67,7 +67,7 @@ fn nothing_is_sent_upstream_if_the_servers_reply_grants_another_requests_claim()
     else {
         panic!("a claim")
     };
-    asked.candidates[0].derived_key = "another".to_owned();
+    asked.candidates[0].upstream_key = "another".to_owned();
     it.reply(&claim, vec![claimed(&claim, LEASE)]);
     it.pass(PATIENCE);
     assert!(it.nothing_sent());

@@ -153,7 +153,7 @@ impl Digests {
         secrets: &[Secret],
     ) -> Vec<Candidate> {
         // Derive the idempotency key for the upstream from the client's key and not from the order,
-        // so that enabling `once_per` does not change the derived key.
+        // so that enabling `once_per` does not change the upstream key.
         let key_identity = if subject.is_order() {
             Identity::of_key(subject).unwrap_or(identity)
         } else {
@@ -161,12 +161,12 @@ impl Digests {
         };
         let Some(current_indexes) = self.by_name.first() else { return Vec::new() };
 
-        let derived_keys: Vec<_> =
-            secrets.iter().map(|secret| secret.derived_key(&key_identity)).collect();
+        let upstream_keys: Vec<_> =
+            secrets.iter().map(|secret| secret.upstream_key(&key_identity)).collect();
 
         let mut candidates = Vec::new();
         for digest in current_indexes.iter().filter_map(|index| self.digests.get(*index)) {
-            for (secret, derived_key) in secrets.iter().zip(&derived_keys) {
+            for (secret, upstream_key) in secrets.iter().zip(&upstream_keys) {
                 if candidates.len() == CLAIM_CANDIDATES_MAX {
                     return candidates;
                 }
@@ -179,7 +179,7 @@ impl Digests {
                 candidates.push(Candidate {
                     parts,
                     fingerprint: secret.fingerprint_of(&digest.value),
-                    derived_key: derived_key.clone(),
+                    upstream_key: upstream_key.clone(),
                     recipe: digest.recipe,
                 });
             }

@@ -101,7 +101,7 @@ fn a_claim_has_a_fingerprint_for_each_secret_with_the_preferred_secret_first() {
     let secrets: Vec<_> =
         candidates.iter().map(|candidate| candidate.fingerprint.secret.as_str()).collect();
     assert_eq!(secrets, ["new", "old"].repeat(3), "the other variants find earlier keys");
-    assert_ne!(candidates[0].derived_key, candidates[1].derived_key);
+    assert_ne!(candidates[0].upstream_key, candidates[1].upstream_key);
 }
 
 #[test]

@@ -45,7 +45,7 @@ impl Call {
 
 /// A request that went upstream under a claim.
 pub struct Execution {
-    /// The derived key.
+    /// The upstream key.
     pub key: Vec<u8>,
     pub fence: u64,
     /// True unless the upstream's response rules it out.

@@ -248,7 +248,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         execution: ExecutionId(execution),
         candidates: vec![Candidate {
             fingerprint,
-            derived_key: format!("{number:036}"),
+            upstream_key: format!("{number:036}"),
             recipe: 0,
             parts: PartDigests::default(),
         }],

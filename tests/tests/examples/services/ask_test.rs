@@ -300,7 +300,7 @@ async fn the_service_gets_the_headers_that_the_rule_would_send() -> anyhow::Resu
     std::fs::write(home.path("body"), r#"{"order": "{{uuid}}"}"#)?;
     let headers_file = format!("@{}", home.path("headers").display());
     let body_file = home.path("body").display().to_string();
-    for (upstream, method, with_derived_key) in [
+    for (upstream, method, with_upstream_key) in [
         ("derived", "POST", ["idempotency-key", "paypal-request-id"].as_slice()),
         ("operation", "PUT", &["idempotency-operation", "paypal-request-id"]),
         ("client", "DELETE", &["idempotency-operation"]),
@@ -318,7 +318,7 @@ async fn the_service_gets_the_headers_that_the_rule_would_send() -> anyhow::Resu
         let names = headers.as_object().unwrap().iter().filter(|it| *it.1 == question["key"]);
         let mut names: Vec<_> = names.map(|it| it.0).collect();
         names.sort();
-        assert_eq!(names, with_derived_key);
+        assert_eq!(names, with_upstream_key);
         assert!(headers["paypal-request-id"].is_string());
         assert_eq!(headers["idempotency-fence"], question["fence"].to_string());
         assert_eq!(headers["idempotency-attempt"], "1");

@@ -78,7 +78,7 @@ async fn a_secret_can_be_rotated_without_false_mismatches() {
             let other = post(name).bytes("another order");
             check_problem(&act.send(&other).await?, 422, REUSED)?;
         }
-        // It keeps its first derived key.
+        // It keeps its first upstream key.
         check_number(act, &post("under-way"), 2, false).await?;
         let received = upstream.received("under-way", 2)?;
         let keys = [&received[0], &received[1]].map(|request| request.header("idempotency-key"));

@@ -36,7 +36,7 @@ async fn received(
     Ok(upstream.received(name, 1)?.remove(0))
 }
 
-/// Checks that exactly the headers `wanted` have the derived key, each once. Returns that key.
+/// Checks that exactly the headers `wanted` have the upstream key, each once. Returns that key.
 fn check_derived<'a>(request: &'a Message, wanted: &[&str]) -> anyhow::Result<&'a str> {
     let key = request.header(wanted[0]).filter(|it| it.len() == 36).context("no derived key")?;
     let with_key = request.headers.iter().filter(|(_, value)| value == key);
@@ -48,7 +48,7 @@ fn check_derived<'a>(request: &'a Message, wanted: &[&str]) -> anyhow::Result<&'
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_attempt_has_the_derived_key_in_the_rules_header() {
+async fn every_attempt_has_the_upstream_key_in_the_rules_header() {
     let rule = orders(json!({ "key": { "header": "X-Idempotency-Key", "also": ["x-other"] } }));
     play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
         upstream.respond_with("twice", &[response(504, &[], ""), response(201, &[], "2")]);
@@ -65,7 +65,7 @@ async fn every_attempt_has_the_derived_key_in_the_rules_header() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_previous_header_still_has_the_derived_key() {
+async fn a_previous_header_still_has_the_upstream_key() {
     let rule = orders(json!({ "previous": [{ "key": { "header": "x-old" } }] }));
     play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
         let request = received(act, upstream, "old", &[("x-old", "k1")]).await?;

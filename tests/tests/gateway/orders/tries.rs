@@ -34,7 +34,7 @@ fn script(upstream: &Scripted, order: &str, statuses: &[u16]) {
 }
 
 /// The keys that the service has got for `order`, which has run this many `times`.
-fn derived_keys(upstream: &Scripted, order: &str, times: usize) -> anyhow::Result<Vec<String>> {
+fn upstream_keys(upstream: &Scripted, order: &str, times: usize) -> anyhow::Result<Vec<String>> {
     let received = upstream.received(order, times)?;
     Ok(received.iter().filter_map(|it| it.header("idempotency-key")).map(str::to_owned).collect())
 }
@@ -62,7 +62,7 @@ async fn another_card_pays_after_a_decline(
     ensure!(other_card.header("idempotency-key-standing").is_none(), "{other_card}");
     ensure!(!other_card.json().to_string().contains("paid"), "{other_card}");
 
-    let keys = derived_keys(upstream, "cards", 2)?;
+    let keys = upstream_keys(upstream, "cards", 2)?;
     ensure!(keys[0] != keys[1], "{keys:?}");
     check_status(&act.send(&buy("cards", "d", "diners").client(Client::Globex)).await?, 201)
 }
@@ -90,7 +90,7 @@ async fn requests_without_a_key_are_guarded(
     for status in [429, 402, 429, 201, 201] {
         check_status(&act.send(&buy("keyless", "", "visa")).await?, status)?;
     }
-    let keys = derived_keys(upstream, "keyless", 4)?;
+    let keys = upstream_keys(upstream, "keyless", 4)?;
     ensure!(keys[0] == keys[1] && keys[1] != keys[2] && keys[2] == keys[3], "{keys:?}");
     Ok(())
 }

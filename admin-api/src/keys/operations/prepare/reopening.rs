@@ -36,7 +36,7 @@ pub(super) async fn prepare_reopening(
     // The caller names a try, and has seen no version of the order. So use the current one.
     change.seen = SeenKey { fence: record.fence.0, revision: record.revision };
     let event =
-        change.if_as_seen(OperatorEvent::Reopen { derived_key: upstream_key.to_owned(), fence });
+        change.if_as_seen(OperatorEvent::Reopen { upstream_key: upstream_key.to_owned(), fence });
 
     if !record.terms.second_person {
         return Ok(Change { step: Step::Apply(event), ..change });

@@ -1,6 +1,6 @@
 //! Which of a request's headers go upstream. `response` has the rules for a response's headers.
 //!
-//! The *derived key* is what the upstream usually gets in place of the client's idempotency key. It
+//! The *upstream key* is what the upstream usually gets in place of the client's idempotency key. It
 //! differs for each client.
 
 mod response;
@@ -155,7 +155,7 @@ fn is_client(name: &str, rule: &Rule) -> bool {
 
 /// Whether the gateway's own call to the upstream (detached mode) forwards the request header
 /// `name`, in lower case. Envoy's control headers never pass: a client could cause retries with
-/// them. The call sets `content-length`, pseudo headers and [`NOT_ENCODED`] itself. The derived key
+/// them. The call sets `content-length`, pseudo headers and [`NOT_ENCODED`] itself. The upstream key
 /// replaces the client's, unless the rule says otherwise.
 #[must_use]
 pub fn forwarded(name: &str, key: &KeyRule) -> bool {
@@ -214,7 +214,7 @@ pub fn is_withheld(name: &str, upstream: UpstreamKey) -> bool {
 /// A service that removes duplicates by `PayPal-Request-Id` needs the key there too. The id of an
 /// event stays as it is: it means something to the service, and its sender signs it.
 #[must_use]
-pub fn with_derived_key(
+pub fn with_upstream_key(
     rule: &Rule,
     upstream: UpstreamKey,
     derived: &str,
@@ -224,7 +224,7 @@ pub fn with_derived_key(
         UpstreamKey::Derived => &[ours::KEY],
         UpstreamKey::Operation => &[ours::OPERATION],
         // This rule passes on the client's key, but this key's first attempt ran before the rule
-        // changed, and sent the derived key in one of these headers. So send it in both.
+        // changed, and sent the upstream key in one of these headers. So send it in both.
         UpstreamKey::Client => &[ours::KEY, ours::OPERATION],
     };
     let mut headers: Vec<_> =
@@ -242,7 +242,7 @@ pub fn with_derived_key(
     }
     for (name, _) in client_key {
         // Also set the key header of a previous version of the rule: an earlier attempt may have
-        // sent the derived key there.
+        // sent the upstream key there.
         let had_derived = |old: &KeyRule| !keeps_key(old) && old.headers.contains(name);
         if rule.key.headers.contains(name) || rule.keys().any(had_derived) {
             add_key_header(&mut headers, name, derived, upstream);
@@ -264,7 +264,7 @@ fn add_key_header(
     }
 }
 
-/// Whether the upstream gets the client's own key, instead of the derived key.
+/// Whether the upstream gets the client's own key, instead of the upstream key.
 fn keeps_key(key: &KeyRule) -> bool {
     match key.upstream {
         UpstreamKey::Derived | UpstreamKey::Operation => false,

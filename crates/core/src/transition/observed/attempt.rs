@@ -10,7 +10,7 @@
 //!
 //! A run's `result` is `Ok` for any final response, even a decline, and `Err` for a failed attempt.
 
-use crate::fingerprint::later_derived_key;
+use crate::fingerprint::later_upstream_key;
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::journal::{CannotTell, ObservedRun};
 use crate::record::session::Ended;
@@ -19,7 +19,7 @@ use crate::record::{
     Terms,
 };
 use crate::transition::handover::hand_over;
-use crate::transition::order::{is_own, rearrange, with_derived_key_of};
+use crate::transition::order::{is_own, rearrange, with_upstream_key_of};
 use crate::transition::session::earlier;
 use crate::transition::{Env, claim, forgery};
 
@@ -238,7 +238,7 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
         tried.attempt = number;
     }
     if tried.may_have_acted() {
-        // Never ask the service: it got no derived key in observe mode, and would say "not done"
+        // Never ask the service: it got no upstream key in observe mode, and would say "not done"
         // although it has paid.
         tried.leave_to_person();
     }
@@ -268,10 +268,10 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
     let mut record =
         claim::claim(None, &run.claim, &Env { now: run.began_at, ..Env::default() }).record?;
     if record.is_order() && record.try_key().is_none() {
-        // Make the derived key unique. Operators identify each payment of an order by its derived
+        // Make the upstream key unique. Operators identify each payment of an order by its derived
         // key, which requests without an idempotency key would otherwise share.
-        record.candidate.derived_key =
-            later_derived_key(&record.candidate.derived_key, fence.0 as u32);
+        record.candidate.upstream_key =
+            later_upstream_key(&record.candidate.upstream_key, fence.0 as u32);
     }
 
     let state = State::Retryable {
@@ -299,7 +299,7 @@ fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -
 
     // As in enforce mode, the key passes to this request if it follows the stored redirect, or if
     // the stored result has refused a webhook with another body.
-    let claim = with_derived_key_of(&tried.candidate, &run.claim);
+    let claim = with_upstream_key_of(&tried.candidate, &run.claim);
     if let Some(freed) = forgery::without_refusal(&tried, &claim, env) {
         return freed;
     }
@@ -317,7 +317,7 @@ fn take_over(tried: &mut Record, run: &ObservedRun, env: &Env) {
 
     if let Some(candidate) = claim.candidates.first() {
         if candidate.fingerprint.secret != tried.candidate.fingerprint.secret {
-            tried.candidate.derived_key.clone_from(&candidate.derived_key);
+            tried.candidate.upstream_key.clone_from(&candidate.upstream_key);
         }
         tried.candidate.fingerprint = candidate.fingerprint.clone();
         tried.candidate.recipe = candidate.recipe;

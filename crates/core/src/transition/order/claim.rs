@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use super::tries::Tries;
 use super::{Decided, stuck};
-use crate::fingerprint::{Candidate, later_derived_key};
+use crate::fingerprint::{Candidate, later_upstream_key};
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Reply, Verdict};
 use crate::record::counter::Counter;
@@ -89,7 +89,7 @@ fn own_index(tries: &Tries, claim: &Claim) -> Option<usize> {
 
     let index = tries.last_index(|tried| is_own(tried, claim));
     // A request without a key can retry only the order's current payment. Earlier ones may have
-    // other derived keys.
+    // other upstream keys.
     if claim.subject.key.is_empty() && index != tries.current() {
         return None;
     }
@@ -126,22 +126,22 @@ pub(in crate::transition) fn is_own(tried: &Record, claim: &Claim) -> bool {
 }
 
 fn is_same_request(claim: &Claim, stored: &Candidate) -> bool {
-    with_derived_key_of(stored, claim).is_request_of(stored)
+    with_upstream_key_of(stored, claim).is_request_of(stored)
 }
 
-/// A copy of `claim` with the upstream key (`derived_key`) of `stored`, because fingerprint
+/// A copy of `claim` with the upstream key (`upstream_key`) of `stored`, because fingerprint
 /// settings are compared only between requests with the same upstream key.
-pub(in crate::transition) fn with_derived_key_of(stored: &Candidate, claim: &Claim) -> Claim {
+pub(in crate::transition) fn with_upstream_key_of(stored: &Candidate, claim: &Claim) -> Claim {
     let mut claim = claim.clone();
     for candidate in &mut claim.candidates {
         if candidate.fingerprint.secret == stored.fingerprint.secret {
-            candidate.derived_key.clone_from(&stored.derived_key);
+            candidate.upstream_key.clone_from(&stored.upstream_key);
         }
     }
     claim
 }
 
-/// Adapts the derived key and the `waited` flag of `claim` to `own`, the claim's record within the
+/// Adapts the upstream key and the `waited` flag of `claim` to `own`, the claim's record within the
 /// order. `declines` counts the order's declined payments.
 fn as_claim_of<'c>(
     own: Option<&Record>,
@@ -152,12 +152,14 @@ fn as_claim_of<'c>(
     let mut own_claim = Cow::Borrowed(claim);
     let has_key = !claim.subject.key.is_empty();
     match own {
-        Some(own) if !has_key => own_claim = Cow::Owned(with_derived_key_of(&own.candidate, claim)),
-        // Use a new derived key. A service that removes duplicates would answer the old one with
+        Some(own) if !has_key => {
+            own_claim = Cow::Owned(with_upstream_key_of(&own.candidate, claim))
+        }
+        // Use a new upstream key. A service that removes duplicates would answer the old one with
         // the old decline.
         None if !has_key && declines > 0 => {
             for candidate in &mut own_claim.to_mut().candidates {
-                candidate.derived_key = later_derived_key(&candidate.derived_key, declines);
+                candidate.upstream_key = later_upstream_key(&candidate.upstream_key, declines);
             }
         }
         Some(_) | None => {}

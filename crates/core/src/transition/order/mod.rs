@@ -29,7 +29,7 @@ use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{Record, State};
 #[cfg(test)]
 pub(super) use claim::pause;
-pub(super) use claim::{is_own, with_derived_key_of};
+pub(super) use claim::{is_own, with_upstream_key_of};
 use tries::Tries;
 pub(crate) use tries::rearrange;
 
@@ -115,8 +115,8 @@ fn apply_decision(
     env: &Env,
 ) -> Decided {
     let index = match decision {
-        OperatorEvent::Reopen { derived_key, fence } => {
-            return reopen::reopen(tries, derived_key, *fence, env);
+        OperatorEvent::Reopen { upstream_key, fence } => {
+            return reopen::reopen(tries, upstream_key, *fence, env);
         }
         OperatorEvent::NoteDone { execution, .. } => tries.index_of(*execution),
         OperatorEvent::Release { .. }

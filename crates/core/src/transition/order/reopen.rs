@@ -1,11 +1,11 @@
 //! Lets an order be paid again after its pending payment has failed.
 //!
-//! The service's call to reopen the order can arrive late. A newer payment with another derived key
-//! is safe. But a newer attempt of the same key has the same derived key: the 202 is lost, the
+//! The service's call to reopen the order can arrive late. A newer payment with another upstream key
+//! is safe. But a newer attempt of the same key has the same upstream key: the 202 is lost, the
 //! payment fails, an operator releases the key, and its retry pays. So a call applies only to the
 //! attempts up to its fencing token, or to the first attempt if the call has no such token.
 //!
-//! The *derived key* is the idempotency key that the service gets. A *fencing token* (`fence`)
+//! The *upstream key* is the idempotency key that the service gets. A *fencing token* (`fence`)
 //! rises with each attempt. An order has one *try* for each key that has tried to pay it.
 
 use super::Decided;
@@ -34,22 +34,22 @@ impl Payment {
     }
 }
 
-/// Marks the payment that the service knows by `derived_key` as declined, so that its order can be
+/// Marks the payment that the service knows by `upstream_key` as declined, so that its order can be
 /// paid again.
 pub(super) fn reopen(
     tries: &mut Tries,
-    derived_key: &str,
+    upstream_key: &str,
     fence: Option<Fence>,
     env: &Env,
 ) -> Decided {
-    let index = latest_index(tries, derived_key);
+    let index = latest_index(tries, upstream_key);
     let Some(tried) = tries.get(index) else { return unchanged(OperatorReply::NotFound) };
     if tried.is_reopened() {
         return unchanged(OperatorReply::AlreadyReopened);
     }
     let is_declined = tried.try_standing() == Standing::Declined;
 
-    let named_tries = tries.iter().filter(|tried| tried.upstream_key() == derived_key);
+    let named_tries = tries.iter().filter(|tried| tried.upstream_key() == upstream_key);
     let payments: Vec<_> = named_tries.flat_map(payments).collect();
     // The service's call covers the attempts up to this fencing token.
     let last_failed = fence.or_else(|| payments.iter().map(|payment| payment.fence).min());
@@ -80,12 +80,12 @@ pub(super) fn reopen(
     })
 }
 
-/// The index of the latest try with `derived_key`. There can be several, because requests without
-/// a key share a derived key until one is declined.
-fn latest_index(tries: &Tries, derived_key: &str) -> Option<usize> {
-    let named_tries = tries.iter().filter(|tried| tried.upstream_key() == derived_key);
+/// The index of the latest try with `upstream_key`. There can be several, because requests without
+/// a key share an upstream key until one is declined.
+fn latest_index(tries: &Tries, upstream_key: &str) -> Option<usize> {
+    let named_tries = tries.iter().filter(|tried| tried.upstream_key() == upstream_key);
     let latest_fence = named_tries.map(|tried| tried.fence).max()?;
-    tries.last_index(|tried| tried.upstream_key() == derived_key && tried.fence == latest_fence)
+    tries.last_index(|tried| tried.upstream_key() == upstream_key && tried.fence == latest_fence)
 }
 
 /// Makes the try a decline, and all its attempts count as having had no effect. `is_declined` says

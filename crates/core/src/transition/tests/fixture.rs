@@ -49,13 +49,13 @@ pub(super) fn execution(number: u8) -> ExecutionId {
     ExecutionId(id)
 }
 
-/// The fingerprint and derived key of one of several requests.
+/// The fingerprint and upstream key of one of several requests.
 pub(super) fn candidate(request: u8) -> Candidate {
     let fingerprint =
         Fingerprint { version: 1, secret: "2026-12".to_owned(), digest: [request; 32] };
     Candidate {
         fingerprint,
-        derived_key: "derived".to_owned(),
+        upstream_key: "derived".to_owned(),
         recipe: 0,
         parts: PartDigests::default(),
     }
@@ -126,7 +126,7 @@ pub(super) fn order_claim(number: u8, key: &str, card: u8, on_ambiguous: OnAmbig
     let kind = SubjectKind::order(OrderDigest::new(None, &[b"1001".to_vec()]));
     Claim {
         subject: Subject { kind, key: key.to_owned(), ..subject() },
-        candidates: vec![Candidate { derived_key: format!("derived-{key}"), ..candidate(card) }],
+        candidates: vec![Candidate { upstream_key: format!("derived-{key}"), ..candidate(card) }],
         deliveries: vec![[card; 32]],
         ..claim(number, on_ambiguous)
     }

@@ -136,7 +136,7 @@ fn a_request_that_takes_over_a_key_obeys_retry_limits_and_keeps_the_upstream_key
     store.pass(SECOND);
     assert!(matches!(store.claim(priced(of(2, 2))), Reply::NeedsRetryToken(_)));
     let mut rotated = of(2, 2);
-    rotated.candidates[0].derived_key = "another".to_owned();
+    rotated.candidates[0].upstream_key = "another".to_owned();
     assert_eq!(store.claim(rotated.clone()), Reply::NotClaimed(Verdict::RuleChanged));
     assert_eq!(store.record, before);
     rotated.candidates.push(candidate(2));

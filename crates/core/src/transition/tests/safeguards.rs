@@ -60,7 +60,7 @@ fn a_record_matches_under_any_of_a_gateways_secrets_and_keeps_its_original_finge
     let of = |secret: &str, request: u8| {
         let mut candidate = candidate(request);
         secret.clone_into(&mut candidate.fingerprint.secret);
-        candidate.derived_key = format!("derived-{secret}");
+        candidate.upstream_key = format!("derived-{secret}");
         candidate
     };
     let rotating = |number: u8, candidates: Vec<Candidate>| {

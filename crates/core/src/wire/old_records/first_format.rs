@@ -90,7 +90,7 @@ impl FirstRecord {
         let secret = secrets
             .iter()
             .map(|value| Secret::new(fingerprint.secret.clone(), value.as_bytes()))
-            .find(|secret| secret.derived_key(identity) == record.candidate.derived_key);
+            .find(|secret| secret.upstream_key(identity) == record.candidate.upstream_key);
 
         // A completed record must not keep the client's key, which opens its outcome.
         let key = std::mem::take(&mut record.subject.key);

@@ -35,7 +35,8 @@ impl ObservedRun {
         at: StoreTime,
     ) -> Self {
         let fingerprint = Fingerprint { version: UNKNOWN_VERSION, secret: String::new(), digest };
-        let derived_key = format!("observed-{}", hex::encode(digest.get(..12).unwrap_or_default()));
+        let upstream_key =
+            format!("observed-{}", hex::encode(digest.get(..12).unwrap_or_default()));
 
         let ttl = ttl.min(Duration::from_secs(TTL_MAX_S));
         // The rule's settings were not kept, so these stand in for them. `Hold` lets no retry run
@@ -57,7 +58,7 @@ impl ObservedRun {
             execution: ExecutionId::OBSERVED,
             candidates: vec![Candidate {
                 fingerprint,
-                derived_key,
+                upstream_key,
                 recipe: 0,
                 parts: PartDigests::default(),
             }],
@@ -165,7 +166,7 @@ impl Record {
         }
 
         if self.is_order() {
-            candidate.derived_key.clone_from(&self.candidate.derived_key);
+            candidate.upstream_key.clone_from(&self.candidate.upstream_key);
         } else if self.subject.label.is_empty() {
             self.subject.label.clone_from(&claim.subject.label);
         }

@@ -32,7 +32,7 @@ fn the_clients_key_and_the_same_request_decrypt_an_outcome() {
     assert_eq!(open(&sealed, KEY, &fingerprint("old")), Some(outcome()));
     let candidates = ["new", "old"].map(|secret| Candidate {
         fingerprint: fingerprint(secret),
-        derived_key: String::new(),
+        upstream_key: String::new(),
         recipe: 0,
         parts: PartDigests::default(),
     });

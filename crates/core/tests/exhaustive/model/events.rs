@@ -21,7 +21,7 @@ pub(super) fn execution_id(execution: u8) -> ExecutionId {
 
 pub(super) fn candidate(request: u8) -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: String::new(), digest: [request; 32] };
-    Candidate { fingerprint, derived_key: String::new(), recipe: 0, parts: PartDigests::default() }
+    Candidate { fingerprint, upstream_key: String::new(), recipe: 0, parts: PartDigests::default() }
 }
 
 pub(super) fn subject() -> Subject {

@@ -14,7 +14,7 @@ use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::syntax::is_valid;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{Fence, Subject};
-use latchkey_core::request::headers::{NOT_ENCODED, is_end_to_end, ours, with_derived_key};
+use latchkey_core::request::headers::{NOT_ENCODED, is_end_to_end, ours, with_upstream_key};
 use latchkey_core::time::StoreTime;
 use serde_json::json;
 use ureq::http::{Request, Uri};
@@ -93,7 +93,7 @@ pub(super) struct Sample {
 
 /// What all attempts of a key share.
 pub(super) struct Operation {
-    /// The derived key, which a gateway sends to the service in place of the client's key.
+    /// The upstream key, which a gateway sends to the service in place of the client's key.
     pub(super) key: String,
     pub(super) first_attempt_at: StoreTime,
     client_key: String,
@@ -238,7 +238,7 @@ impl Sample {
     fn key_headers(&self, operation: &Operation) -> Vec<(String, String)> {
         match self.rule.key.upstream {
             UpstreamKey::Derived | UpstreamKey::Operation => {
-                with_derived_key(&self.rule, self.rule.key.upstream, &operation.key, &[])
+                with_upstream_key(&self.rule, self.rule.key.upstream, &operation.key, &[])
             }
             UpstreamKey::Client => {
                 let mut headers = Vec::new();
@@ -316,7 +316,7 @@ impl SampleAttempt {
         // Below `10 * NUMBER_MIN`, so every number has as many digits as `NUMBER_MIN`.
         let number = NUMBER_MIN + u64::from_le_bytes(random()) % (9 * NUMBER_MIN);
         let operation = Operation {
-            key: Secret::new(String::new(), &random::<32>()).derived_key(&Identity(random())),
+            key: Secret::new(String::new(), &random::<32>()).upstream_key(&Identity(random())),
             first_attempt_at: now,
             client_key: random_uuid(),
             number: number.to_string(),

@@ -351,7 +351,7 @@ impl Key {
             identity: format!("{name:?}"),
             rule: subject.rule,
             client: subject.client,
-            upstream_key: candidate.derived_key,
+            upstream_key: candidate.upstream_key,
         }
     }
 }

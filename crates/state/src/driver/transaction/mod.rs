@@ -33,10 +33,10 @@ use super::placeholders::ReadValue;
 use super::recent::TrackedWrite;
 use crate::bookkeeping::{Bookkeeping, SideUpdates};
 use crate::clocks::Moment;
+use crate::duplicates::Duplicate;
 use crate::expiries::Expiry;
 use crate::formats::records::{self, VersionedRecord};
 use crate::incidents::Incident;
-use crate::incidents::duplicates::Duplicate;
 use crate::tables::rounds::busy;
 use crate::{Change, Name, Purpose, StoreError, SwapResult, Swapped, Value, Version, Write};
 

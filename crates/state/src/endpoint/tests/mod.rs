@@ -170,7 +170,7 @@ fn candidate(key: u8) -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: "a".into(), digest: [key; 32] };
     Candidate {
         fingerprint,
-        derived_key: "derived".into(),
+        upstream_key: "derived".into(),
         recipe: 0,
         parts: PartDigests::default(),
     }

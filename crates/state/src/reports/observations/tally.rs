@@ -24,7 +24,7 @@ use super::list::{List, ListName, Listed, What};
 use super::orders::{ListedOrder, OrderList};
 use crate::allowances::{Allowances, Share};
 use crate::driver::AddedRuns;
-use crate::incidents::duplicates::Duplicate;
+use crate::duplicates::Duplicate;
 use crate::statistics::{
     Names, Statistic, Statistics, is_not_done_without_error, is_unknown_without_4xx, seconds,
 };

@@ -25,7 +25,7 @@ fn run(address: u8) -> ObservedRun {
         execution: ExecutionId(fastrand::u128(1..).to_be_bytes()),
         candidates: vec![Candidate {
             fingerprint,
-            derived_key: "derived".into(),
+            upstream_key: "derived".into(),
             recipe: 1,
             parts: PartDigests::default(),
         }],
@@ -158,7 +158,7 @@ async fn a_clients_retry_that_envoy_also_retried_counts_once_whichever_gateway_r
 /// A success of order 1001 with the key `key`.
 fn payment(key: u8) -> ObservedRun {
     let mut run = run(key);
-    run.claim.candidates[0].derived_key = format!("derived-{key}");
+    run.claim.candidates[0].upstream_key = format!("derived-{key}");
     run.claim.subject = Subject {
         key: format!("key-{key}"),
         request_id: key.to_string(),

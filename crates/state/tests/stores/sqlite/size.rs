@@ -39,7 +39,7 @@ pub(super) fn new_claim() -> Claim {
         candidates: vec![Candidate {
             fingerprint,
             recipe: 0,
-            derived_key: random_id(),
+            upstream_key: random_id(),
             parts: PartDigests::default(),
         }],
         terms: Terms {

@@ -44,13 +44,13 @@ impl Store {
         verdict
     }
 
-    fn reopen(&mut self, derived_key: &str) -> OperatorReply {
-        self.reopen_up_to(derived_key, None)
+    fn reopen(&mut self, upstream_key: &str) -> OperatorReply {
+        self.reopen_up_to(upstream_key, None)
     }
 
-    fn reopen_up_to(&mut self, derived_key: &str, fence: Option<Fence>) -> OperatorReply {
-        let derived_key = derived_key.to_owned();
-        self.operator(self.seen(), OperatorEvent::Reopen { derived_key, fence })
+    fn reopen_up_to(&mut self, upstream_key: &str, fence: Option<Fence>) -> OperatorReply {
+        let upstream_key = upstream_key.to_owned();
+        self.operator(self.seen(), OperatorEvent::Reopen { upstream_key, fence })
     }
 }
 
@@ -88,7 +88,7 @@ fn a_paid_order_is_replayed_to_the_same_request_and_closed_to_any_other() {
 fn a_declined_key_keeps_its_decline_after_another_key_has_paid() {
     let mut store = answered(402);
     let second = store.runs(order_claim(2, "b", 2, HOLD));
-    assert_eq!((second.candidate.derived_key.as_str(), second.attempt), ("derived-b", 1));
+    assert_eq!((second.candidate.upstream_key.as_str(), second.attempt), ("derived-b", 1));
     store.complete(&second);
     assert_eq!(status_of(&store.refuses(order_claim(3, "a", 1, HOLD))), Some(402));
 }
@@ -165,7 +165,7 @@ fn a_redirect_reserves_the_order_for_the_request_that_follows_the_redirect() {
 }
 
 #[test]
-fn a_request_without_a_key_gets_a_new_derived_key_after_a_decline_and_only_then() {
+fn a_request_without_a_key_gets_a_new_upstream_key_after_a_decline_and_only_then() {
     let mut store = Store::new();
     let first = store.runs(order_claim(1, "", 1, HOLD));
     store.fail(&first, FailKind::NotDone);
@@ -179,7 +179,7 @@ fn a_request_without_a_key_gets_a_new_derived_key_after_a_decline_and_only_then(
     let retry = store.runs(order_claim(5, "", 2, HOLD));
 
     let [first, other_card, released, after_decline, retry] =
-        [first, other_card, released, after_decline, retry].map(|it| it.candidate.derived_key);
+        [first, other_card, released, after_decline, retry].map(|it| it.candidate.upstream_key);
     assert_eq!([&other_card, &released], [&first, &first]);
     assert_ne!(after_decline, first);
     assert_eq!(retry, after_decline);
@@ -230,12 +230,12 @@ fn backoff_keeps_an_order_below_its_key_limit_even_over_the_longest_retention() 
 #[test]
 fn a_keyless_order_never_reuses_the_upstream_key_of_an_expired_decline() {
     let mut store = Store::new();
-    let mut derived_keys = std::collections::BTreeSet::new();
+    let mut upstream_keys = std::collections::BTreeSet::new();
     for number in 1..=4 {
         let ticket = store.runs(order_claim(number, "", 1, HOLD));
         store.answer(&ticket, 402);
         store.pass(TTL - SECOND);
-        assert!(derived_keys.insert(ticket.candidate.derived_key));
+        assert!(upstream_keys.insert(ticket.candidate.upstream_key));
     }
     assert_eq!(store.the_record().tries().count(), 2);
 }
@@ -300,20 +300,20 @@ fn a_late_call_to_reopen_an_order_never_undoes_a_newer_attempt_with_the_same_ups
     for (key, card) in [("a", 1), ("", 1), ("", 2)] {
         let mut store = Store::new();
         let first = store.runs(order_claim(1, key, 1, HOLD));
-        let derived_key = first.candidate.derived_key.clone();
+        let upstream_key = first.candidate.upstream_key.clone();
         store.fail(&first, FailKind::Ambiguous);
-        assert_eq!(store.reopen(&derived_key), OperatorReply::Live);
+        assert_eq!(store.reopen(&upstream_key), OperatorReply::Live);
         store.release(false);
         store.pass(SECOND);
         let second = store.runs(order_claim(2, key, card, HOLD));
         store.answer(&second, 202);
 
-        assert_eq!(store.reopen(&derived_key), OperatorReply::Changed);
-        let late = store.reopen_up_to(&derived_key, Some(first.fence));
+        assert_eq!(store.reopen(&upstream_key), OperatorReply::Changed);
+        let late = store.reopen_up_to(&upstream_key, Some(first.fence));
         assert_eq!(late, OperatorReply::AlreadyReopened);
         let refused = store.refuses(order_claim(3, "b", 3, HOLD));
         assert_eq!(refused, Verdict::OrderCompleted { status: 202 });
-        assert_eq!(store.reopen_up_to(&derived_key, Some(second.fence)), OperatorReply::Reopened);
+        assert_eq!(store.reopen_up_to(&upstream_key, Some(second.fence)), OperatorReply::Reopened);
     }
 }
 

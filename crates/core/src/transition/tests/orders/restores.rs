@@ -21,7 +21,7 @@ fn a_payment_restored_from_a_backup_stays_when_a_newer_payment_of_the_order_fail
             assert_eq!(joined(&backup, store.the_record()), None, "a second restore");
             assert!(!ran_twice(&backup, store.the_record()));
             store.release(false);
-            store.reopen_up_to(&second.candidate.derived_key, Some(second.fence));
+            store.reopen_up_to(&second.candidate.upstream_key, Some(second.fence));
             assert_eq!(store.other_key(), "paid", "{key} {answer}");
         }
     }

@@ -87,8 +87,8 @@ fn a_keyless_request_for_an_order_keeps_its_upstream_key_when_it_follows_a_redir
     let second = store.runs(order_claim(2, "", 1, HOLD));
     store.gets(&second, "307");
     let retry = store.runs(order_claim(3, "", 7, HOLD));
-    assert_ne!(second.candidate.derived_key, declined.candidate.derived_key);
-    assert_eq!(retry.candidate.derived_key, second.candidate.derived_key);
+    assert_ne!(second.candidate.upstream_key, declined.candidate.upstream_key);
+    assert_eq!(retry.candidate.upstream_key, second.candidate.upstream_key);
 }
 
 #[test]

@@ -39,7 +39,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
         subject: Subject::decode(&fields.get("subject")?[..]).ok(),
         candidate: Some(Candidate {
             fingerprint: Some(fingerprint),
-            derived_key: text("derived_key")?.to_owned(),
+            upstream_key: text("derived_key")?.to_owned(),
             recipe: 0,
             ..Candidate::default()
         }),

@@ -4,9 +4,6 @@
 //! A *step* is the result of applying one operation to a key's record. A *lease* is how long a
 //! running request keeps its key unless its gateway renews it.
 
-pub mod duplicates;
-mod entry;
-
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, FailKind, FilterEvent, Operation, Timing};
 use latchkey_core::record::{Record, State, Subject};

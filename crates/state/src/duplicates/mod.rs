@@ -10,6 +10,8 @@
 //!
 //! Operators review these lists. An entry is *checked* once an operator has reviewed it.
 
+mod entry;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::time::{DAY, StoreTime};
@@ -17,8 +19,8 @@ use latchkey_core::transition::duplicates::Cause;
 use parking_lot::Mutex;
 use tracing::{error, warn};
 
-use super::entry::time_in_name;
-pub use super::entry::{Check, Duplicate, List, id_of, name_of};
+use self::entry::time_in_name;
+pub use self::entry::{Check, Duplicate, List, id_of, name_of};
 use crate::allowances::{Allowances, Share};
 use crate::tables::side_data::SideData;
 use crate::tables::text::Text;
