@@ -16,7 +16,7 @@ use latchkey_api::observations::{
     OrderPaidTwice, UnclearRequest,
 };
 use latchkey_api::statistics::{By, Whole};
-use latchkey_state::reports::observations::{Listed, ListedOrder, OverLimit, What};
+use latchkey_state::reports::observations::{Listed, ListedOrder, OverLimit};
 use tokio::try_join;
 
 use crate::Admin;
@@ -177,16 +177,8 @@ fn unclear_request(listed: Listed) -> UnclearRequest {
 }
 
 fn request(listed: Listed) -> ObservedRequest {
-    let observed_as = match listed.what {
-        What::Prevented => ObservedAs::Prevented,
-        What::Allowed => ObservedAs::Allowed,
-        What::Blocked => ObservedAs::Blocked,
-        What::Alike => ObservedAs::Alike,
-        What::KeyReused => ObservedAs::KeyReused,
-        What::Rejected => ObservedAs::Rejected,
-    };
     ObservedRequest {
-        observed_as: observed_as.into(),
+        observed_as: listed.what.into(),
         rule: listed.rule,
         client: listed.client,
         request: listed.request,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use latchkey_api::questions::Answer;
-use latchkey_core::doubt::{Evidence, NamedBy, TimeRange};
+use latchkey_core::doubt::{Evidence, MatchBy, TimeRange};
 use latchkey_core::fingerprint::MASK;
 use latchkey_core::request::find_key::may_be_altered;
 use latchkey_core::request::login::json_field;
@@ -191,7 +191,7 @@ fn evidence_in(
     }
 
     Ok(Evidence {
-        names_key_by: if by_label { NamedBy::Label } else { NamedBy::UpstreamKey },
+        names_key_by: if by_label { MatchBy::Label } else { MatchBy::UpstreamKey },
         line_time: Some(created),
         payment_began: None,
         exported_at: None,

@@ -2,6 +2,7 @@
 //! decide many stuck keys at once. Has the requests, previews and progress, and the limits for a
 //! file's size and a preview's rows.
 
+pub use latchkey_basics::MatchBy;
 use serde::{Deserialize, Serialize};
 
 use crate::Open;
@@ -20,22 +21,6 @@ pub const EXPORTED_NOW: &str = "now";
 
 /// The value of every line if the file has no column with the result.
 pub const ALL_LINES: &str = "all";
-
-/// The name of a key that the file has.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
-)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum MatchBy {
-    /// The key's `label`.
-    #[default]
-    Label,
-    /// The key that the client sent.
-    Key,
-    /// The `Idempotency-Key` that the service got. Prefer it: it names exactly one request.
-    UpstreamKey,
-}
 
 /// How to read a file. In templates, `{order}` is the line's cell in the column `order`, and
 /// `{order:06}` is a whole number with 6 or more digits: `7,012` and `7012.0` become `007012`.

@@ -3,8 +3,13 @@
 
 #![forbid(unsafe_code)]
 
+mod match_by;
+mod observed_as;
 pub mod path;
 pub mod results;
 pub mod sort;
 pub mod success;
 pub mod time;
+
+pub use match_by::MatchBy;
+pub use observed_as::ObservedAs;

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
-use latchkey_core::doubt::{self, Gap, NamedBy, OtherKey};
+use latchkey_core::doubt::{self, Gap, MatchBy, OtherKey};
 use latchkey_core::label::{KEYS_MAX, Standing};
 use latchkey_core::record::Record;
 use latchkey_core::record::attempts::{Attempt, Call};
@@ -68,7 +68,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             (DoubtKind::OtherKeyOpen, fact, Some(other))
         }
         doubt::Doubt::LineFitsOtherKey(other) => {
-            let name = if other.shares == NamedBy::Label { "label" } else { "text" };
+            let name = if other.shares == MatchBy::Label { "label" } else { "text" };
             let remedy = remedy_for_line(other, record);
             let fact = format!(
                 "The line could be about {} with the same {name}, which {}. {remedy}",

@@ -8,7 +8,7 @@ mod facts;
 mod other_keys;
 
 use latchkey_api::keys::doubts::{Doubt, KeyDoubts};
-use latchkey_core::doubt::{self, Case, Decision, NamedBy};
+use latchkey_core::doubt::{self, Case, Decision, MatchBy};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::FinalKind;
 use latchkey_core::record::Record;
@@ -64,7 +64,7 @@ pub(crate) async fn of_key(
     record: &Record,
 ) -> KeyDoubts {
     let keys = [(identity, record)];
-    let others = other_keys(admin, scope, &keys, Search::Whole(NamedBy::Label)).await;
+    let others = other_keys(admin, scope, &keys, Search::Whole(MatchBy::Label)).await;
     let others = others.into_iter().next().unwrap_or_default();
     let against =
         |decision| of_case(admin, &Case { record, decision, evidence: None, others: &others });

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use latchkey_core::doubt::{Gap, NamedBy, OtherKey, OtherKeys};
+use latchkey_core::doubt::{Gap, MatchBy, OtherKey, OtherKeys};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::second_success::are_two_steps;
 use latchkey_core::label::{KEYS_MAX, LabelGroup, LabelledKey, Standing};
@@ -34,9 +34,9 @@ const TIMEOUT_PER_KEY: Duration = Duration::from_millis(10);
 /// Where to look for other keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Search {
-    /// In the labels' histories and in the index. With `NamedBy::Key`, also for keys with the same
+    /// In the labels' histories and in the index. With `MatchBy::Key`, also for keys with the same
     /// `Idempotency-Key` value.
-    Whole(NamedBy),
+    Whole(MatchBy),
     /// Only in the labels' histories. That finds each key that has run since a whole search.
     LabelHistories,
     /// For stored errors that are to run again: in the labels' histories, and among past successes.
@@ -116,7 +116,7 @@ fn needs_search(record: &Record, search: Search) -> bool {
         return false;
     }
     // Without a label, other keys can share only the `Idempotency-Key` value.
-    !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key)
+    !record.subject.label.is_empty() || search == Search::Whole(MatchBy::Key)
 }
 
 /// Reads the sources that `search` names, and the records of the keys that they list. Returns the
@@ -174,7 +174,7 @@ async fn find(
         if let Search::Whole(by) = search {
             // The index is the only source for keys that were stored without a history, and for
             // names other than labels.
-            let needs_index = !is_in_history || by == NamedBy::Key;
+            let needs_index = !is_in_history || by == MatchBy::Key;
             gatherer.add_index(from_index.get(index), needs_index);
         }
         if search == Search::BeforeRerun {
@@ -188,13 +188,13 @@ async fn find(
 async fn search_index(
     admin: &Admin,
     subjects: &[&Subject],
-    by: NamedBy,
+    by: MatchBy,
 ) -> Result<Vec<FromIndex>, StoreError> {
     let labels: Vec<_> = subjects.iter().map(|subject| subject.label.as_str()).collect();
     // An empty text searches for nothing, and keeps the results in line with `subjects`.
     let keys: Vec<_> = subjects
         .iter()
-        .map(|subject| if by == NamedBy::Key { subject.key.as_str() } else { "" })
+        .map(|subject| if by == MatchBy::Key { subject.key.as_str() } else { "" })
         .collect();
     let (same_labels, same_keys, successes) = tokio::try_join!(
         admin.driver.bookkeeping().search.find_each(&labels, KEYS_MAX),
@@ -270,7 +270,7 @@ impl Gatherer<'_> {
             // used with another label.
             match self.records.get(&identity) {
                 Some(Fetched::Found(other)) if self.has_same_label(other) => {
-                    self.add_record(NamedBy::Label, identity, other);
+                    self.add_record(MatchBy::Label, identity, other);
                 }
                 Some(Fetched::Found(_) | Fetched::Gone) => self.add_expired(key),
                 // The store did not answer.
@@ -299,7 +299,7 @@ impl Gatherer<'_> {
     /// Adds all that the index has `found`, and returns the reason why that may lack keys.
     fn add_found(&mut self, found: &FromIndex) -> Option<Gap> {
         let mut gap = found.successes.more.then_some(Gap::TooManyKeys);
-        let by_name = [(NamedBy::Label, &found.same_label), (NamedBy::Key, &found.same_key)];
+        let by_name = [(MatchBy::Label, &found.same_label), (MatchBy::Key, &found.same_key)];
         for (shares, indexed) in by_name {
             if indexed.more && gap.is_none() {
                 gap = Some(Gap::TooManyKeys);
@@ -321,8 +321,8 @@ impl Gatherer<'_> {
 
     /// Adds `other` if it really shares the label, or the key, as `shares` says. The index finds a
     /// text in any kind of name: one key's label may be another key's request id.
-    fn add_indexed(&mut self, shares: NamedBy, identity: Identity, other: &OtherRecord) {
-        let has_the_name = if shares == NamedBy::Label {
+    fn add_indexed(&mut self, shares: MatchBy, identity: Identity, other: &OtherRecord) {
+        let has_the_name = if shares == MatchBy::Label {
             self.has_same_label(other)
         } else {
             // A completed record no longer has its key, but its identity is made of the key.
@@ -338,7 +338,7 @@ impl Gatherer<'_> {
         }
     }
 
-    fn add_record(&mut self, shares: NamedBy, identity: Identity, other: &OtherRecord) {
+    fn add_record(&mut self, shares: MatchBy, identity: Identity, other: &OtherRecord) {
         let own = &self.record.subject;
         self.others.keys.push(OtherKey {
             shares,
@@ -357,7 +357,7 @@ impl Gatherer<'_> {
     fn add_expired(&mut self, key: &LabelledKey) {
         let own = &self.record.subject;
         self.others.keys.push(OtherKey {
-            shares: NamedBy::Label,
+            shares: MatchBy::Label,
             is_same_namespace: true,
             is_same_client: key.client == own.client,
             is_same_rule: key.rule == own.rule,
@@ -391,7 +391,7 @@ impl Gatherer<'_> {
     fn add_success(&mut self, success: &PastSuccess) {
         let own = &self.record.subject;
         let other = OtherKey {
-            shares: NamedBy::Label,
+            shares: MatchBy::Label,
             is_same_namespace: true,
             is_same_client: own.clients().any(|client| success.has_client(client)),
             is_same_rule: success.has_rule(&own.rule),

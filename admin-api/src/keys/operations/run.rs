@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use latchkey_api::audit::{AuditEntry, Phase};
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
-use latchkey_core::doubt::{NamedBy, OtherKeys};
+use latchkey_core::doubt::{MatchBy, OtherKeys};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, Operation, Reply};
 use latchkey_core::record::Record;
@@ -85,7 +85,7 @@ pub(crate) async fn search_others(
 
     let keys: Vec<_> =
         records.iter().flatten().map(|(identity, record)| (*identity, record)).collect();
-    let others = other_keys(admin, &actor.sees(), &keys, Search::Whole(NamedBy::Label)).await;
+    let others = other_keys(admin, &actor.sees(), &keys, Search::Whole(MatchBy::Label)).await;
     keys.iter().map(|(identity, _)| *identity).zip(others).collect()
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_api::problem::Code;
-use latchkey_core::doubt::{Case, Decision, Evidence, Gap, NamedBy};
+use latchkey_core::doubt::{Case, Decision, Evidence, Gap, MatchBy};
 use latchkey_core::label::Standing;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
 use latchkey_core::record::{FinalKind, Outcome, Record};
@@ -135,7 +135,7 @@ pub(super) async fn found(
 
     // Store a success that nothing doubts before the key is resolved. It then speaks against a
     // release that an operator has proposed, or makes at this moment.
-    let search = Search::Whole(NamedBy::Label);
+    let search = Search::Whole(MatchBy::Label);
     let others = other_keys(admin, &Scope::ALL, &[(identity, record)], search).await;
     let others = &others.into_iter().next().unwrap_or_default();
     let case = Case { record, decision: Decision::Resolve(kind), evidence: Some(evidence), others };

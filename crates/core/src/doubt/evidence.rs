@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Case, Decision, Doubt, NamedBy, OtherKey, is_same_series, last_claim};
+use super::{Case, Decision, Doubt, MatchBy, OtherKey, is_same_series, last_claim};
 use crate::label::Standing;
 use crate::record::Record;
 use crate::time::StoreTime;
@@ -31,7 +31,7 @@ pub struct TimeRange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// Which identifier matches this line of the payment provider's export to a stored key.
-    pub names_key_by: NamedBy,
+    pub names_key_by: MatchBy,
     /// The timestamp in the line of the payment provider's export.
     pub line_time: Option<TimeRange>,
     /// The earliest time at which the payment can have begun, according to the payment provider's
@@ -160,7 +160,7 @@ fn is_about_last_attempt(
     ended: StoreTime,
 ) -> bool {
     let record = case.record;
-    let names_request = evidence.names_key_by == NamedBy::UpstreamKey;
+    let names_request = evidence.names_key_by == MatchBy::UpstreamKey;
     if names_request && record.attempt == 1 {
         return line.earliest >= last_claim(record);
     }

@@ -13,7 +13,7 @@
 
 mod evidence;
 
-use serde::{Deserialize, Serialize};
+pub use latchkey_basics::MatchBy;
 
 pub use evidence::{Evidence, TimeRange, accepts_export_from_now};
 
@@ -35,23 +35,11 @@ pub enum Decision {
     Resolve(FinalKind),
 }
 
-/// Which identifier matches a line of a payment provider's export to a stored key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum NamedBy {
-    /// The label: an order's id, such as its number, which several keys can share.
-    Label,
-    /// The idempotency key as the client sent it. Several clients can use the same value.
-    Key,
-    /// The idempotency key that was sent to the upstream, which identifies exactly one stored key.
-    UpstreamKey,
-}
-
 /// Another key with the same label or key value as the key that is being decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherKey {
     /// Which identifier the two keys share, such as the label or the key value.
-    pub shares: NamedBy,
+    pub shares: MatchBy,
     /// Whether both keys are in the same namespace.
     pub is_same_namespace: bool,
     /// Whether the clients of both keys have the same name.
@@ -322,7 +310,7 @@ fn against_release(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
 /// The warnings for an operator who wants to record the request as paid.
 fn against_success(case: &Case<'_>) -> Vec<Doubt> {
     // The upstream's key names exactly this request, so the payment cannot be another key's.
-    if case.evidence.is_some_and(|evidence| evidence.names_key_by == NamedBy::UpstreamKey) {
+    if case.evidence.is_some_and(|evidence| evidence.names_key_by == MatchBy::UpstreamKey) {
         return Vec::new();
     }
 
@@ -336,7 +324,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
         // If a line of the payment provider's export is matched by idempotency key, it says nothing
         // about other keys with the same label.
         let looks_at_label =
-            case.evidence.is_none_or(|evidence| evidence.names_key_by == NamedBy::Label);
+            case.evidence.is_none_or(|evidence| evidence.names_key_by == MatchBy::Label);
         if looks_at_label && is_same_payment(case, other) {
             doubts.push(if other.standing == Standing::Succeeded {
                 Doubt::OtherKeySucceeded(other.clone())
@@ -360,7 +348,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
 /// operator limits the payment provider's export to one rule. Even then they count for a release,
 /// which would pay again, unless the request is a refund or the like.
 fn is_same_payment(case: &Case<'_>, other: &OtherKey) -> bool {
-    let label_names_payment = other.shares == NamedBy::Label && !case.record.terms.label_repeats;
+    let label_names_payment = other.shares == MatchBy::Label && !case.record.terms.label_repeats;
     // Two orders with one label are different operations, such as a payment and its refund.
     let are_two_orders = case.record.is_order() && other.is_order;
     let is_same_client = other.is_same_namespace && other.is_same_client;
@@ -389,7 +377,7 @@ const fn is_same_series(other: &OtherKey) -> bool {
 /// because the export's line could be about it, or because it could be the same payment.
 fn cannot_check(case: &Case<'_>) -> Option<Doubt> {
     let line_fits_others =
-        case.evidence.is_some_and(|evidence| evidence.names_key_by != NamedBy::UpstreamKey);
+        case.evidence.is_some_and(|evidence| evidence.names_key_by != MatchBy::UpstreamKey);
     let gap = case.others.gap?;
     let matters = match gap {
         Gap::OtherClients => {

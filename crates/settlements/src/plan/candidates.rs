@@ -7,13 +7,12 @@
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_api::settlements::MissingChoice;
 use latchkey_core::doubt;
-use latchkey_core::doubt::{Case, Decision, NamedBy, OtherKeys};
+use latchkey_core::doubt::{Case, Decision, MatchBy, OtherKeys};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{FinalKind, Record};
 
 use super::Plan;
 use super::approval::Approval;
-use super::evidence::named_by;
 use super::keys::OpenKey;
 use super::response::Paid;
 use super::ruling::Ruling;
@@ -44,8 +43,8 @@ impl Plan {
 
     /// Which name of a key the lines have.
     #[must_use]
-    pub const fn named_by(&self) -> NamedBy {
-        named_by(self.choices.by)
+    pub const fn named_by(&self) -> MatchBy {
+        self.choices.by
     }
 
     /// The key that `candidate` would change.

@@ -6,7 +6,7 @@
 //! `core` answers with *doubts*: facts that speak against such a decision.
 
 use latchkey_api::settlements::{MatchBy, SettleChoices};
-use latchkey_core::doubt::{self, Case, Decision, Evidence, NamedBy, OtherKeys, TimeRange};
+use latchkey_core::doubt::{self, Case, Decision, Evidence, OtherKeys, TimeRange};
 use latchkey_core::record::FinalKind;
 use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
@@ -42,7 +42,7 @@ impl Statements {
     /// `payment_began`, is left for the caller to fill in.
     pub(super) const fn evidence(&self, line_time: Option<TimeRange>) -> Evidence {
         Evidence {
-            names_key_by: named_by(self.by),
+            names_key_by: self.by,
             line_time,
             payment_began: None,
             exported_at: self.exported_at,
@@ -64,14 +64,6 @@ impl Statements {
         let counts = !self.is_exported_now || doubt::accepts_export_from_now(record);
         let exported_at = if counts { self.exported_at } else { None };
         Evidence { exported_at, ..self.evidence(line_time) }
-    }
-}
-
-pub(super) const fn named_by(by: MatchBy) -> NamedBy {
-    match by {
-        MatchBy::Label => NamedBy::Label,
-        MatchBy::Key => NamedBy::Key,
-        MatchBy::UpstreamKey => NamedBy::UpstreamKey,
     }
 }
 

@@ -6,7 +6,7 @@
 //! payment. An *answer* is a decision by the upstream service, which the server has asked whether
 //! the request took effect.
 
-use latchkey_core::doubt::{Case, NamedBy, OtherKeys, is_order_taken};
+use latchkey_core::doubt::{Case, MatchBy, OtherKeys, is_order_taken};
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply};
 use latchkey_core::record::Record;
 
@@ -106,7 +106,7 @@ impl PendingDecision<'_> {
             Grounds::OneKey { .. }
             | Grounds::Selection { .. }
             | Grounds::Lookup(_)
-            | Grounds::Answer => Search::Whole(NamedBy::Label),
+            | Grounds::Answer => Search::Whole(MatchBy::Label),
         };
         let keys = [(self.change.identity, self.record)];
         let found = other_keys(self.admin, &self.by.actor.sees(), &keys, search).await;

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::ObservedAs;
 use super::attempt;
 use crate::budget::Budget;
 use crate::http::problem::Kind;
@@ -32,21 +33,6 @@ pub enum Answer {
     Error(Kind),
 }
 
-/// How statistics count a request in observe mode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Finding {
-    /// The request ran twice. Enforcing would have prevented that.
-    Prevented,
-    /// The request ran twice. Enforcing would have allowed that, because the first outcome was
-    /// unknown.
-    Allowed,
-    /// Not a known duplicate, but enforcing would have rejected the request, or replayed an error
-    /// instead of its success.
-    Blocked,
-    /// The request's key belongs to a different request.
-    KeyReused,
-}
-
 /// What enforcing would have done with one request that passed in observe mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Forecast {
@@ -63,7 +49,7 @@ pub struct Forecast {
     /// is no guess.
     pub cannot_tell: Option<CannotTell>,
     /// The request's category in observe-mode statistics, such as a duplicate or a reused key.
-    pub finding: Option<Finding>,
+    pub finding: Option<ObservedAs>,
     /// Whether the request has paid an order that was paid already.
     pub pays_again: bool,
     /// The id of the earlier request that used the same key or order. Empty if there is none.
@@ -115,13 +101,13 @@ impl Forecast {
         let finding = match answer {
             // A session has no key to compare, so `judge_in_session` sets its finding later.
             _ if subject.is_session() => None,
-            Some(Answer::Error(Kind::KeyReused)) => Some(Finding::KeyReused),
-            Some(Answer::Runs(_)) => has_run_twice.then_some(Finding::Allowed),
+            Some(Answer::Error(Kind::KeyReused)) => Some(ObservedAs::KeyReused),
+            Some(Answer::Runs(_)) => has_run_twice.then_some(ObservedAs::Allowed),
             // From here on, enforcing would not have run the request.
-            _ if has_run_twice => Some(Finding::Prevented),
+            _ if has_run_twice => Some(ObservedAs::Prevented),
             // A second payment of an order is no wrongly blocked request: `pays_again` reports it.
-            Some(Answer::Error(_)) if !pays_again => Some(Finding::Blocked),
-            Some(Answer::Replay) if has_run && !was_paid => Some(Finding::Blocked),
+            Some(Answer::Error(_)) if !pays_again => Some(ObservedAs::Blocked),
+            Some(Answer::Replay) if has_run && !was_paid => Some(ObservedAs::Blocked),
             Some(Answer::Error(_) | Answer::Replay) | None => None,
         };
 

@@ -18,7 +18,8 @@ mod forecast;
 mod session;
 
 pub(super) use enforcing::{SetAside, replay_only_stored_responses};
-pub use forecast::{Answer, Finding, Forecast};
+pub use forecast::{Answer, Forecast};
+pub use latchkey_basics::ObservedAs;
 
 use super::Env;
 use crate::operation::Claim;

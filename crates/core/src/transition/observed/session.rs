@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use super::{Answer, Finding, Forecast};
+use super::{Answer, Forecast, ObservedAs};
 use crate::http::problem::Kind;
 use crate::record::journal::{CannotTell, ObservedRun};
 
@@ -37,8 +37,8 @@ impl Forecast {
         let is_repeat = also_ran.clone().any(|other| is_same_request(run, other));
 
         self.finding = match self.answer {
-            Some(Answer::Replay | Answer::Error(_)) if has_twin => Some(Finding::Prevented),
-            Some(Answer::Runs(_)) if has_twin => Some(Finding::Allowed),
+            Some(Answer::Replay | Answer::Error(_)) if has_twin => Some(ObservedAs::Prevented),
+            Some(Answer::Runs(_)) if has_twin => Some(ObservedAs::Allowed),
             Some(Answer::Runs(_)) if has_overlapped => {
                 // The request would have waited and then run. Only the shop knows whether it
                 // refuses a repeat.
@@ -49,11 +49,11 @@ impl Forecast {
             _ if self.cannot_tell.is_some() => None,
             // Enforcing would have refused the request, because an earlier one may have paid.
             Some(Answer::Error(Kind::MayHavePaid)) if has_overlapped || is_repeat => {
-                Some(Finding::Prevented)
+                Some(ObservedAs::Prevented)
             }
-            Some(Answer::Error(_)) => Some(Finding::Blocked),
+            Some(Answer::Error(_)) => Some(ObservedAs::Blocked),
             // The request has succeeded, and would have got its twin's failure.
-            Some(Answer::Replay) if run.has_run() => Some(Finding::Blocked),
+            Some(Answer::Replay) if run.has_run() => Some(ObservedAs::Blocked),
             Some(Answer::Replay | Answer::Runs(_)) | None => None,
         };
     }

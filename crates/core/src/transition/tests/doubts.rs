@@ -6,7 +6,7 @@ use super::fixture::{
     HOLD, REEXECUTE, SECOND, Store, completed, failure, held_by_lost_lease, live, lost, retryable,
 };
 use crate::doubt::{
-    Case, Decision, Doubt, Evidence, Gap, NamedBy, OtherKey, OtherKeys, TimeRange, doubts,
+    Case, Decision, Doubt, Evidence, Gap, MatchBy, OtherKey, OtherKeys, TimeRange, doubts,
 };
 use crate::key::identity::Identity;
 use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
@@ -50,7 +50,7 @@ fn alone(store: &Store, decision: Decision) -> Vec<&'static str> {
 /// Another key with the same client, rule and label, which has just reached the payment state `standing`.
 fn sibling(store: &Store, standing: Standing) -> OtherKey {
     OtherKey {
-        shares: NamedBy::Label,
+        shares: MatchBy::Label,
         is_same_namespace: true,
         is_same_client: true,
         is_same_rule: true,
@@ -68,7 +68,7 @@ fn only(key: OtherKey) -> OtherKeys {
 
 /// A line of a payment provider's export that has no timestamp, and matches its key by the label.
 const UNDATED: Evidence = Evidence {
-    names_key_by: NamedBy::Label,
+    names_key_by: MatchBy::Label,
     line_time: None,
     payment_began: None,
     exported_at: None,
@@ -188,7 +188,7 @@ fn a_payment_providers_export_row_with_the_upstream_key_resolves_a_key_without_w
     let store = held();
     let keys = vec![sibling(&store, Standing::Succeeded)];
     let others = OtherKeys { keys, gap: Some(Gap::Unreadable) };
-    let evidence = Evidence { names_key_by: NamedBy::UpstreamKey, ..line_between(0, 0) };
+    let evidence = Evidence { names_key_by: MatchBy::UpstreamKey, ..line_between(0, 0) };
     assert!(against(&store, PAID, Some(evidence), &others).is_empty());
     assert!(against(&store, Decision::Release, Some(evidence), &others).contains(&"too old"));
 }
@@ -232,7 +232,7 @@ fn a_failure_in_a_provider_export_releases_a_key_only_if_no_other_payment_can_ex
         (Evidence { payment_began: None, ..late }, &alone, &["undated"]),
         (late, &declined, &["undated"]),
         (Evidence { exported_at: Some(store.env.now), ..late }, &declined, &[]),
-        (Evidence { names_key_by: NamedBy::UpstreamKey, ..late }, &declined, &[]),
+        (Evidence { names_key_by: MatchBy::UpstreamKey, ..late }, &declined, &[]),
     ];
     for (evidence, others, expected) in table {
         let found = against(&store, Decision::Release, Some(evidence), others);

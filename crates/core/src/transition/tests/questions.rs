@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::fixture::*;
 use crate::budget::{Budget, Limits};
 use crate::doubt::{
-    Case, Decision, Doubt, Gap, NamedBy, OtherKey, OtherKeys, doubts, doubts_after_answer,
+    Case, Decision, Doubt, Gap, MatchBy, OtherKey, OtherKeys, doubts, doubts_after_answer,
 };
 use crate::label::Standing;
 use crate::operation::{
@@ -377,7 +377,7 @@ fn the_services_answer_ends_the_warning_that_it_may_still_be_working_unless_a_ca
 fn an_orders_other_keys_raise_warnings_if_the_service_reports_no_effect_but_not_on_success() {
     let (store, _) = asking();
     let paid = OtherKey {
-        shares: NamedBy::Label,
+        shares: MatchBy::Label,
         is_same_namespace: true,
         is_same_client: true,
         is_same_rule: true,

@@ -13,9 +13,10 @@ use latchkey_core::key::identity::framed_digest;
 use latchkey_core::observe::{ALIKE, RecentRequest};
 use latchkey_core::record::Strangers;
 use latchkey_core::time::StoreTime;
+use latchkey_core::transition::observed::ObservedAs;
 use latchkey_core::wire::state_v1::Observation;
 
-use super::list::{Listed, What};
+use super::list::{Listed, statistic};
 use super::tally::Tally;
 use crate::allowances::Share;
 use crate::tables::{RowChange, Table};
@@ -71,7 +72,7 @@ pub(super) async fn store_and_find_retries(
     // replace the stored request that it was compared with.
     for (row_name, retries) in row_names.iter().zip(results) {
         for listed in retries? {
-            tally.add_finding(&row_name.0, listed, &[What::Alike.statistic()]);
+            tally.add_finding(&row_name.0, listed, &[statistic(ObservedAs::Alike)]);
         }
     }
     Ok(())
@@ -141,7 +142,7 @@ fn find_retries(
             retries.push(Listed {
                 other_request_id: earlier.request_id,
                 request_id: later.request_id.clone(),
-                ..tally.entry(What::Alike, observation)
+                ..tally.entry(ObservedAs::Alike, observation)
             });
         }
         *latest = Some(later);

@@ -9,36 +9,17 @@ use latchkey_core::hex;
 use latchkey_core::key::identity::framed_digest;
 use latchkey_core::record::Subject;
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::observed::Finding;
+use latchkey_core::transition::observed::ObservedAs;
 use serde::{Deserialize, Serialize};
 
 use super::latest::{LatestList, ListEntry};
 use crate::statistics::Statistic;
 
-/// What a rule in observe mode would have done with a request if it were enforced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum What {
-    /// The request ran twice in observe mode. Enforcing the rule would have prevented that.
-    Prevented,
-    /// The request ran twice in observe mode. Enforcing the rule would have allowed that too.
-    Allowed,
-    /// In enforce mode, the rule would have refused the request, or replayed an error.
-    Blocked,
-    /// The request has a new key or none, and looks like a retry.
-    Alike,
-    /// The request's key belongs to a different request.
-    KeyReused,
-    /// In enforce mode, the rule would have rejected the request, for a reason that no other
-    /// variant covers.
-    Rejected,
-}
-
 /// A finding of observe mode: a request, and what its rule would have done if it were enforced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
     /// What the rule would have done if it were enforced.
-    pub what: What,
+    pub what: ObservedAs,
     /// The namespace of the gateway that reported the request.
     pub namespace: String,
     /// The rule.
@@ -53,7 +34,7 @@ pub struct Listed {
     pub other_request_id: String,
     /// The access log's reason for the rejection, or why observe mode cannot predict the result.
     pub rejected: String,
-    /// Whether only Envoy's own retry is known. This is not a variant of [`What`], because older
+    /// Whether only Envoy's own retry is known. This is not a variant of [`ObservedAs`], because older
     /// servers could then not parse the stored findings of observe mode.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resent: bool,
@@ -73,7 +54,7 @@ pub struct Listed {
 
 impl Listed {
     /// The first occurrence of a finding about the request that `subject` describes.
-    pub(super) fn new(what: What, subject: &Subject, now: StoreTime) -> Self {
+    pub(super) fn new(what: ObservedAs, subject: &Subject, now: StoreTime) -> Self {
         let Subject { namespace, rule, client, request, request_id, .. } = subject.clone();
         Self {
             what,
@@ -98,7 +79,7 @@ impl Listed {
         // An entry with a reason in `rejected` covers all requests with its method and path.
         let grouped_by = if rejected.is_empty() { name } else { request.as_bytes() };
         let texts = [namespace, rule, client, rejected, code].map(String::as_bytes);
-        let kind = [what.statistic().position() as u8, u8::from(*resent)];
+        let kind = [statistic(*what).position() as u8, u8::from(*resent)];
 
         let digest = framed_digest([&kind, grouped_by].into_iter().chain(texts));
         hex::encode(&digest[..12])
@@ -134,30 +115,15 @@ impl ListName {
     }
 }
 
-// === impl What ===
-
-impl What {
-    /// The statistic that counts the findings of this kind.
-    pub(super) const fn statistic(self) -> Statistic {
-        match self {
-            Self::Prevented => Statistic::ObservedPrevented,
-            Self::Allowed => Statistic::ObservedAllowed,
-            Self::Blocked => Statistic::ObservedBlocked,
-            Self::Alike => Statistic::ObservedAlike,
-            Self::KeyReused => Statistic::ObservedReused,
-            Self::Rejected => Statistic::ObservedRejected,
-        }
-    }
-}
-
-impl From<Finding> for What {
-    fn from(finding: Finding) -> Self {
-        match finding {
-            Finding::Prevented => Self::Prevented,
-            Finding::Allowed => Self::Allowed,
-            Finding::Blocked => Self::Blocked,
-            Finding::KeyReused => Self::KeyReused,
-        }
+/// The statistic that counts the findings of this kind.
+pub(super) const fn statistic(what: ObservedAs) -> Statistic {
+    match what {
+        ObservedAs::Prevented => Statistic::ObservedPrevented,
+        ObservedAs::Allowed => Statistic::ObservedAllowed,
+        ObservedAs::Blocked => Statistic::ObservedBlocked,
+        ObservedAs::Alike => Statistic::ObservedAlike,
+        ObservedAs::KeyReused => Statistic::ObservedReused,
+        ObservedAs::Rejected => Statistic::ObservedRejected,
     }
 }
 
@@ -201,6 +167,6 @@ impl ListEntry for Listed {
     /// The list of observe mode's findings evicts rejections first: clients can cause them on any
     /// number of paths, and they must not evict duplicates.
     fn is_low_priority(&self) -> bool {
-        self.what == What::Rejected
+        self.what == ObservedAs::Rejected
     }
 }

@@ -23,7 +23,7 @@ use latchkey_core::wire::state_v1::Observation;
 
 pub use latest::LISTED_MAX;
 pub use limits::OverLimit;
-pub use list::{Listed, What};
+pub use list::Listed;
 pub use orders::ListedOrder;
 
 use list::ListName;

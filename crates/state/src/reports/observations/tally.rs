@@ -16,11 +16,11 @@ use latchkey_core::record::journal::{CannotTell, ObservedRun};
 use latchkey_core::record::{ExecutionId, Record, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::duplicates::Cause;
-use latchkey_core::transition::observed::{Answer, Finding, Forecast, News};
+use latchkey_core::transition::observed::{Answer, Forecast, News, ObservedAs};
 use latchkey_core::wire::state_v1::Observation;
 
 use super::limits::{LimitList, OverLimit};
-use super::list::{List, ListName, Listed, What};
+use super::list::{List, ListName, Listed, statistic};
 use super::orders::{ListedOrder, OrderList};
 use crate::allowances::{Allowances, Share};
 use crate::driver::AddedRuns;
@@ -130,7 +130,7 @@ impl<'a> Tally<'a> {
         identity: Identity,
         subject: &Subject,
     ) {
-        let what = if observation.may_resend { What::Allowed } else { What::Prevented };
+        let what = if observation.may_resend { ObservedAs::Allowed } else { ObservedAs::Prevented };
         let listed = Listed { resent: true, ..self.entry(what, observation) };
         self.add_finding(&observation.name, listed, &[Statistic::ObservedResent]);
 
@@ -145,7 +145,7 @@ impl<'a> Tally<'a> {
         let listed = Listed {
             rejected: observation.rejected.clone(),
             code: kind.map_or("", Kind::slug).to_owned(),
-            ..self.entry(What::Rejected, observation)
+            ..self.entry(ObservedAs::Rejected, observation)
         };
         self.add_finding(
             NO_KEY,
@@ -273,7 +273,7 @@ impl<'a> Tally<'a> {
     }
 
     /// A new finding about `observation`, which is not listed yet.
-    pub(super) fn entry(&self, what: What, observation: &Observation) -> Listed {
+    pub(super) fn entry(&self, what: ObservedAs, observation: &Observation) -> Listed {
         Listed::new(what, &observation.subject(self.namespace), self.now)
     }
 
@@ -290,12 +290,12 @@ impl<'a> Tally<'a> {
         // If enforce mode would stop the request and no other finding applies, report it as a
         // prevented duplicate.
         let code = stop_code(forecast);
-        let default_finding = code.is_some().then_some(Finding::Prevented);
+        let default_finding = code.is_some().then_some(ObservedAs::Prevented);
         if let Some(finding) = forecast.finding.or(default_finding) {
             let listed = Listed {
                 code: code.unwrap_or_default().to_owned(),
                 other_request_id: forecast.earlier_request_id.clone(),
-                ..Listed::new(finding.into(), subject, self.now)
+                ..Listed::new(finding, subject, self.now)
             };
             entries.push((ListName::Findings, listed));
         }
@@ -308,7 +308,7 @@ impl<'a> Tally<'a> {
     fn cannot_tell_entry(&self, subject: &Subject, reason: CannotTell) -> Listed {
         Listed {
             rejected: reason.name().to_owned(),
-            ..Listed::new(What::Rejected, subject, self.now)
+            ..Listed::new(ObservedAs::Rejected, subject, self.now)
         }
     }
 
@@ -395,7 +395,7 @@ fn stop_code(forecast: &Forecast) -> Option<&'static str> {
 
 /// The statistics under which a request with this `forecast` counts.
 fn statistics_of(forecast: &Forecast) -> impl Iterator<Item = Statistic> {
-    let finding = forecast.finding.map(|finding| What::from(finding).statistic());
+    let finding = forecast.finding.map(|finding| statistic(finding));
     let stopped = stop_code(forecast).is_some().then_some(Statistic::ObservedStopped);
     let cannot_tell = forecast.cannot_tell.is_some().then_some(Statistic::ObservedCannotTell);
     [finding, stopped, cannot_tell].into_iter().flatten()
@@ -412,6 +412,7 @@ fn duplicate_cause(forecast: &Forecast) -> Option<Cause> {
         return Some(Cause::OrderPaidTwice);
     }
 
-    let has_run_twice = matches!(forecast.finding, Some(Finding::Prevented | Finding::Allowed));
+    let has_run_twice =
+        matches!(forecast.finding, Some(ObservedAs::Prevented | ObservedAs::Allowed));
     has_run_twice.then_some(Cause::UnknownOutcome)
 }

@@ -12,7 +12,7 @@ use crate::record::journal::{CannotTell, ObservedRun, RUNS_MAX};
 use crate::record::session::SessionRequest;
 use crate::record::{Strangers, Subject, SubjectKind};
 use crate::transition::apply_to_placeholder;
-use crate::transition::observed::{self, Answer, Finding, News};
+use crate::transition::observed::{self, Answer, News, ObservedAs};
 use crate::transition::tests::fixture::{claim, subject};
 use crate::wire::decode_record;
 
@@ -107,15 +107,15 @@ fn a_key_in_observe_mode_keeps_the_response_closest_to_a_success() {
 fn a_retry_in_observe_mode_is_classified_by_its_result_and_what_enforce_mode_would_answer() {
     let unknown = Some("idempotency-outcome-unknown");
     for (policy, first, second, code, finding) in [
-        (HOLD, "201", "201", Some("replay"), Some(Finding::Prevented)),
-        (HOLD, "201", NO_RESPONSE, Some("replay"), Some(Finding::Prevented)),
+        (HOLD, "201", "201", Some("replay"), Some(ObservedAs::Prevented)),
+        (HOLD, "201", NO_RESPONSE, Some("replay"), Some(ObservedAs::Prevented)),
         (HOLD, "201", "504", Some("replay"), None),
         (HOLD, "402", "402", Some("replay"), None),
-        (HOLD, "402", "201", Some("replay"), Some(Finding::Blocked)),
-        (HOLD, "500", "201", unknown, Some(Finding::Blocked)),
-        (HOLD, NO_RESPONSE, "201", unknown, Some(Finding::Prevented)),
+        (HOLD, "402", "201", Some("replay"), Some(ObservedAs::Blocked)),
+        (HOLD, "500", "201", unknown, Some(ObservedAs::Blocked)),
+        (HOLD, NO_RESPONSE, "201", unknown, Some(ObservedAs::Prevented)),
         (HOLD, "429", "201", None, None),
-        (REEXECUTE, NO_RESPONSE, "201", None, Some(Finding::Allowed)),
+        (REEXECUTE, NO_RESPONSE, "201", None, Some(ObservedAs::Allowed)),
         (REEXECUTE, "500", "201", None, None),
     ] {
         let mut store = Store::new();
@@ -135,9 +135,9 @@ fn observe_mode_counts_an_orders_second_success_as_a_second_payment_with_any_key
             let forecast =
                 store.observes(run(order_claim(2, second, card, HOLD), answer)).remove(0).forecast;
             let finding = match (second, card, answer) {
-                ("a", 1, _) => Some(Finding::Prevented),
-                ("a", ..) => Some(Finding::KeyReused),
-                (.., "402") => Some(Finding::Blocked),
+                ("a", 1, _) => Some(ObservedAs::Prevented),
+                ("a", ..) => Some(ObservedAs::KeyReused),
+                (.., "402") => Some(ObservedAs::Blocked),
                 _ => None,
             };
             assert_eq!(
@@ -158,7 +158,7 @@ fn a_request_that_envoy_retried_without_a_connection_is_not_known_to_have_run() 
         (1, NO_RESPONSE, None),
         (2, NO_RESPONSE, None),
         (3, "201", None),
-        (4, "201", Some(Finding::Prevented)),
+        (4, "201", Some(ObservedAs::Prevented)),
     ] {
         let request = ObservedRun { cannot_tell: retried, ..run(key_claim(number, HOLD), answer) };
         let forecast = store.observes(request).remove(0).forecast;
@@ -182,7 +182,10 @@ fn an_observe_mode_forecast_is_uncertain_after_a_hang_up_or_if_the_service_would
             "the service never saw its upstream key"
         );
         let forecast = store.observes(run(key_claim(2, policy), "201")).remove(0).forecast;
-        assert_eq!((forecast.cannot_tell, forecast.finding), (expected, Some(Finding::Prevented)));
+        assert_eq!(
+            (forecast.cannot_tell, forecast.finding),
+            (expected, Some(ObservedAs::Prevented))
+        );
     }
 }
 
