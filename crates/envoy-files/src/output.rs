@@ -64,7 +64,7 @@ pub fn report(findings: &Findings) -> String {
 pub fn human(findings: &Findings) -> String {
     let mut text = String::new();
     for finding in findings.all() {
-        let Finding { lint, place, what, keys, instead, fix, is_after_switch } = finding;
+        let Finding { lint, place, what, keys, instead, fix, is_after_switch, .. } = finding;
         let severity = finding.severity().name();
         let id = lint.id();
         let why = lint.why();
@@ -150,7 +150,7 @@ struct FindingJson<'a> {
 #[must_use]
 pub fn json(findings: &Findings) -> String {
     let all = findings.all().iter().map(|finding| {
-        let Finding { lint, place, what, keys, instead, fix, is_after_switch } = finding;
+        let Finding { lint, place, what, keys, instead, fix, is_after_switch, .. } = finding;
         FindingJson {
             id: lint.id(),
             severity: finding.severity(),

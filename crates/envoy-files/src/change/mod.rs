@@ -28,7 +28,7 @@ pub(crate) use protections::drops_protection;
 use remedy::Remedies;
 use report::Report;
 use requests::Moves;
-pub(crate) use rule::REJECTED_NOW;
+
 pub(crate) use version::Version;
 
 /// A filter's configuration has these fields, and Envoy's has none of them.

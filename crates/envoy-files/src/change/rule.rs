@@ -10,14 +10,12 @@ use super::naming::Loss;
 use super::report::retention;
 use super::requests::Move;
 use super::{Lint, Report, clients, naming, orders, protections, sessions};
+use crate::finding::Finding;
 use crate::read::Handling;
 
 /// Appended to the advice if the new rule has a fingerprint that the old rule does not know.
 const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which \
                        lack the new fingerprint";
-
-/// What happens to requests without a rule under `"on_unmatched": "reject"`.
-pub(crate) const REJECTED_NOW: &str = "retries get 403. No rule matches now";
 
 const ONLY_NEW_KEYS: &str = "no change. Rely on the new value only for new keys";
 
@@ -76,7 +74,10 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
             );
         }
         Handling::Reject => {
-            change.add(Lint::KeysRefused, "rules", REJECTED_NOW, keep);
+            let what = "retries get 403. No rule matches now".to_owned();
+            let finding = change.report.finding(Lint::KeysRefused, "rules", what, keep);
+            let keys = Some(change.keys.clone());
+            change.report.found.push(Finding { keys, is_unmatched: true, ..finding });
         }
         Handling::UnknownRule => {
             let what = "retries get 500. Their route names a rule that does not exist";

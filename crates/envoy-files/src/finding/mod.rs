@@ -41,11 +41,22 @@ pub struct Finding {
     pub fix: Option<Fix>,
     /// Whether it only applies after a rule that observes is switched to enforce.
     pub is_after_switch: bool,
+    /// Whether it is about requests that `"on_unmatched": "reject"` refuses after a change.
+    pub(crate) is_unmatched: bool,
 }
 
 impl Finding {
     pub(crate) const fn new(lint: Lint, place: Place, what: String, instead: String) -> Self {
-        Self { lint, place, what, keys: None, instead, fix: None, is_after_switch: false }
+        Self {
+            lint,
+            place,
+            what,
+            keys: None,
+            instead,
+            fix: None,
+            is_after_switch: false,
+            is_unmatched: false,
+        }
     }
 
     /// How serious it is now. Before the switch to enforce, that is one step less than its lint.

@@ -218,7 +218,7 @@ fn take_dropped(findings: &mut Findings, request: &IntoRequest) -> Vec<String> {
 
 /// Whether the finding says that requests which the old rules guarded match no rule now.
 fn has_lost_rule(finding: &Finding) -> bool {
-    finding.lint == Lint::UnguardedNow || finding.what == change::REJECTED_NOW
+    finding.lint == Lint::UnguardedNow || finding.is_unmatched
 }
 
 /// The place in the user's files for one in the new file. New items follow the old ones in their
