@@ -96,8 +96,13 @@ pub(super) fn notes(plans: &[RulePlan<'_>], default: DefaultMode) -> Vec<String>
     if let DefaultMode::Direct { why } = default
         && has_chosen(Mode::Direct)
     {
-        notes.push(format!("guarded requests execute directly, because {why}"));
-    } else if has_chosen(Mode::InternalListener) {
+        notes.push(if has_chosen(Mode::InternalListener) {
+            format!("some rules execute directly, because {why}. The others would skip a setting")
+        } else {
+            format!("guarded requests execute directly, because {why}")
+        });
+    }
+    if has_chosen(Mode::InternalListener) {
         notes.push(THROUGH_LISTENER.to_owned());
     }
 
