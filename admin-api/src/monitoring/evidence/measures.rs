@@ -11,6 +11,9 @@ use super::series::{ALWAYS, MINUTE_S, SAMPLE, STEP_S, Series};
 /// The minutes that the status counts. They are read anew each time, with all their clients.
 pub(crate) const RECENT_MINUTES: u64 = 15;
 
+/// A fall of successes counts from this share on. Smaller ones happen for no reason.
+const FALLEN_SHARE: f64 = 0.25;
+
 /// The fewest bad requests for a finding. Fewer are an accident, or one customer's. It is below 20,
 /// to leave room for reports that are on their way.
 pub(crate) const ENOUGH: u64 = 12;
@@ -105,6 +108,27 @@ pub(super) fn replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64
     (have_multiplied && keep_pace).then_some(since_s)
 }
 
+/// Whether `successes` have been fewer throughout `time` than in as long a time
+/// before it, and at least [`SAMPLE`] are missing.
+pub(super) fn has_lasting_fall(successes: &Series, time: &Range<u64>) -> bool {
+    let Some(first_s) = successes.first_from(0) else { return false };
+    let length_s = time.end.saturating_sub(time.start);
+
+    // Traffic may have begun in the middle of its first bucket, and the fall in the middle of
+    // its last. Such a bucket would hide a fall.
+    let end_s = time.start - STEP_S;
+    let usual_rate = successes.rate(&(end_s.saturating_sub(length_s).max(first_s + STEP_S)..end_s));
+    let missing = usual_rate * length_s as f64 - successes.sum(time) as f64;
+
+    // A fall must have begun at once, unlike the end of the day, and must still last.
+    let usual = successes.usual(time.start);
+    let beginning = time.start..time.end.min(time.start + usual.end - usual.start);
+    let latest = successes.stretch(time.end, SAMPLE, MINUTE_S);
+    let is_low = |part| successes.rate(part) <= (1.0 - FALLEN_SHARE) * usual_rate;
+
+    missing >= SAMPLE as f64 && is_low(time) && is_low(&beginning) && is_low(&latest)
+}
+
 /// Like [`replacement`], but the bad requests may have begun up to [`RECENT_MINUTES`] before the
 /// good ones ended, as in a rollout. Or they began later, as on the morning after a deploy.
 pub(super) fn slow_replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
@@ -118,6 +142,16 @@ pub(super) fn slow_replacement(bad: &Series, good: &Series, now_s: u64) -> Optio
     let usual_rate = good.rate(&good.usual(since_s + STEP_S));
     let keep_pace = CHANGE * bad.rate(&(only_bad_since_s..now_s)) >= usual_rate;
     (are_new && have_ended_good_ones && keep_pace).then_some(since_s)
+}
+
+/// A [`slow_replacement`] in which the good requests had fallen by [`FALLEN_SHARE`] before they
+/// ended. A bot that begins late in the day takes none of them away.
+pub(super) fn rollout(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    let since_s = slow_replacement(bad, good, now_s)?;
+    let overlap = since_s..good.last()?;
+    let usual_rate = good.rate(&good.usual(since_s));
+    (!overlap.is_empty() && good.rate(&overlap) <= (1.0 - FALLEN_SHARE) * usual_rate)
+        .then_some(since_s)
 }
 
 /// The numbers of bad and good requests in some time.

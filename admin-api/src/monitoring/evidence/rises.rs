@@ -2,14 +2,15 @@
 //! declines, stopped duplicates, redirects, and the errors of callers that may be bots.
 //!
 //! Many APIs have such requests all day, so no fixed share is too high. They are urgent if they
-//! have replaced all successes. Any other rise is a note, which shows both ratios.
+//! have replaced all successes, or if Latchkey's own errors have replaced a part of them.
+//! Any other rise is a note, which shows both ratios.
 
 use latchkey_api::results::RequestResult::{Abandoned, ClientUnknown};
 use latchkey_state::statistics::Statistic;
 
 use super::Level;
 use super::clients::{Client, Setback};
-use super::measures::{Mix, new_today, replacement, rise};
+use super::measures::{Mix, has_lasting_fall, new_today, replacement, rise, rollout};
 use super::series::Series;
 use super::summary::{ByClient, Failing, describe_kinds, may_be_error};
 use super::traffic::RuleTraffic;
@@ -40,6 +41,10 @@ impl Group {
             Self::HangUps => client.abandoned(),
             Self::Single(what) => client.of(&[what]),
         }
+    }
+
+    fn is_rejection(self) -> bool {
+        matches!(self, Self::Single(what) if Setback::of(what) == Some(Setback::Rejection))
     }
 
     /// Whether the statistic `what` can count a request of this group.
@@ -82,11 +87,16 @@ impl RuleTraffic {
         if group == LOST_NAMES {
             replaceable.extend(self.successes_of_regular_clients());
         }
-        if let Some(since_s) = replaceable.iter().find_map(|good| replacement(&all, good, now_s)) {
+        let replaced_at_once = replaceable.iter().find_map(|good| replacement(&all, good, now_s));
+        if let Some(since_s) = replaced_at_once.or_else(|| rollout(&all, successes, now_s)) {
             return Some(group.describe(Level::Urgent, since_s, &by_client));
         }
 
         if let Some(since_s) = rise(&all, successes, now_s) {
+            // A scanner gets Latchkey's errors too, but takes no success away.
+            if group.is_rejection() && has_lasting_fall(successes, &(since_s..now_s)) {
+                return Some(group.describe(Level::Urgent, since_s, &by_client));
+            }
             return Some(self.note(group, since_s, &all, &by_client));
         }
         if group == LOST_NAMES

@@ -6,23 +6,20 @@
 //! sign of trouble, because a gateway that reaches no server cannot report its errors.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use latchkey_core::wire::{SIGN_OF_LIFE_EVERY_S, SIGNS_OF_LIFE_FOR_S};
 use latchkey_state::endpoint::GatewaySeen;
 use latchkey_state::statistics::{Width, WorkerActivity};
 
 use super::Evidence;
-use super::measures::ENOUGH;
-use super::series::{MINUTE_S, SAMPLE, STEP_S, Series};
+use super::measures::{ENOUGH, has_lasting_fall};
+use super::series::{STEP_S, Series};
 use super::traffic::Traffic;
 use crate::monitoring::fleet::REMOVED_AFTER_S;
 use crate::monitoring::gateways::without_successor;
 
 /// A worker is silent once three of its regular calls (signs of life) are missing.
 const SILENT_AFTER_S: u64 = 3 * SIGN_OF_LIFE_EVERY_S + STEP_S;
-/// A fall of successes counts from this share on. Smaller ones happen for no reason.
-const FALLEN_SHARE: f64 = 0.25;
 
 pub(crate) struct Silent<'a> {
     pub(crate) namespace: &'a str,
@@ -93,25 +90,4 @@ fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
     has_lasting_fall(&all, &since)
         || ends_with_gateway(&all)
         || clients.any(|own| own.total() >= ENOUGH && ends_with_gateway(&own))
-}
-
-/// Whether `successes` have been fewer throughout a gateway's `silence` than in as long a time
-/// before it, and at least [`SAMPLE`] are missing.
-fn has_lasting_fall(successes: &Series, silence: &Range<u64>) -> bool {
-    let Some(first_s) = successes.first_from(0) else { return false };
-    let length_s = silence.end.saturating_sub(silence.start);
-
-    // Traffic may have begun in the middle of its first bucket, and the gateway has stopped in the
-    // middle of its last. Such a bucket would hide a fall.
-    let end_s = silence.start - STEP_S;
-    let usual_rate = successes.rate(&(end_s.saturating_sub(length_s).max(first_s + STEP_S)..end_s));
-    let missing = usual_rate * length_s as f64 - successes.sum(silence) as f64;
-
-    // A fall must have begun at once, unlike the end of the day, and must still last.
-    let usual = successes.usual(silence.start);
-    let beginning = silence.start..silence.end.min(silence.start + usual.end - usual.start);
-    let latest = successes.stretch(silence.end, SAMPLE, MINUTE_S);
-    let is_low = |time| successes.rate(time) <= (1.0 - FALLEN_SHARE) * usual_rate;
-
-    missing >= SAMPLE as f64 && is_low(silence) && is_low(&beginning) && is_low(&latest)
 }

@@ -243,6 +243,37 @@ fn a_fifth_of_a_slow_clients_payments_is_found_although_that_takes_hours() {
 }
 
 #[test]
+fn a_rollout_that_ends_all_successes_is_urgent() {
+    for what in [RefusedByService, Declined] {
+        let mut shop = healthy_until(30);
+        for step in 1..5 {
+            let minute = 29 + step..30 + step;
+            shop = shop.with(minute.clone(), "shop", 10 - 2 * step, &[Succeeded]).with(
+                minute,
+                "shop",
+                2 * step,
+                &[what],
+            );
+        }
+        let shop = shop.with(34..40, "shop", 10, &[what]);
+        assert_eq!(shop.under_a_fixed_name().level(40), Some(Urgent), "{what:?}");
+    }
+}
+
+#[test]
+fn our_errors_for_nameless_callers_are_urgent_if_they_take_successes_away() {
+    for (successes, level) in [(5, Urgent), (10, Note)] {
+        let shop = healthy_until(30).with(30..35, "shop", successes, &[Succeeded]).with(
+            30..35,
+            "",
+            5,
+            &[Result(ClientUnknown)],
+        );
+        assert_eq!(shop.level(35), Some(level), "{successes} successes");
+    }
+}
+
+#[test]
 fn a_few_lost_names_get_a_note_if_they_are_new() {
     let shop = healthy_until(20).with(1..20, "", 1, &[Result(ClientUnknown)]);
     assert_eq!(shop.level(20), Some(Note));
