@@ -28,7 +28,9 @@ pub fn assert_table<const N: usize>(
 /// If the page has another text there, or its markers are missing.
 #[allow(unreachable_pub, reason = "only public in one package")]
 pub fn assert_generated(page: &str, source: &str, markdown: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(page);
+    let folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    let path = folders.map(|folder| folder.join("docs").join(page)).find(|path| path.exists());
+    let path = path.expect(page);
     let text = std::fs::read_to_string(&path).expect(page);
     let (start, end) = (format!("<!-- generated from {source} -->\n"), "<!-- end -->");
     let (before, rest) = text.split_once(&start).expect(&start);
