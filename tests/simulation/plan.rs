@@ -2,8 +2,6 @@
 //!
 //! Each kind of fault is off in most runs, so that one kind does not hide what another one finds.
 
-use std::time::Duration;
-
 use fastrand::Rng;
 use latchkey_core::questions::PATIENCE;
 use latchkey_core::record::OnAmbiguous;

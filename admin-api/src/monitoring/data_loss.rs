@@ -51,7 +51,7 @@ pub(crate) async fn acknowledge_loss(
     Ok(Json(acknowledge(&admin.driver, &admin.log, &actor, until, audit::reason(&reason)?).await?))
 }
 
-/// Acknowledges the loss that ends at `until_us`, between two entries of the audit log.
+/// Acknowledges the loss that ends at `until`, between two entries of the audit log.
 pub async fn acknowledge(
     driver: &Driver,
     log: &AuditLog,

@@ -12,8 +12,8 @@ use axum::extract::State;
 use futures_util::TryFutureExt as _;
 use latchkey_api::keys::endpoint::{RequestLine, without_ids};
 use latchkey_api::observations::{
-    EndpointOverLimit, ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest,
-    OrderPaidTwice, UnclearRequest,
+    EndpointOverLimit, ObservationList, Observed, ObservedClient, ObservedRequest, OrderPaidTwice,
+    UnclearRequest,
 };
 use latchkey_api::statistics::{By, Whole};
 use latchkey_state::reports::observations::{Listed, ListedOrder, OverLimit};

@@ -24,8 +24,7 @@ use crate::tables::side_data::SideData;
 use crate::tables::text::Text;
 use crate::{Collection, Kept, Name, StoreError};
 
-/// How long a server may take to write an expired key's audit entry before another server tries, in
-/// µs.
+/// How long a server may take to write an expired key's audit entry before another server tries.
 const TAKEN: Duration = Duration::from_mins(1);
 
 /// How long an expired key's [`Expiry`] is kept after it is written to the audit log. If the

@@ -26,9 +26,6 @@ use crate::logic::words::Tone;
 /// How much of a configuration's hash the table shows.
 const HASH_DIGITS: usize = 12;
 
-/// `time::span` takes microseconds.
-const US_PER_S: u64 = 1_000_000;
-
 /// The page.
 #[component]
 pub(crate) fn GatewaysPage(app: App) -> impl IntoView {

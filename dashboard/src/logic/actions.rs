@@ -70,7 +70,7 @@ impl Task {
     }
 }
 
-/// Whether the time for which the service may still work on `key` is over at `at_us`.
+/// Whether the time for which the service may still work on `key` is over at the time `at`.
 #[must_use]
 pub fn has_waited(key: &KeySummary, at: StoreTime) -> bool {
     key.may_run_until_us.is_none_or(|until| until <= at)

@@ -15,7 +15,6 @@ use latchkey_core::operation::{Claim, Verdict};
 use latchkey_core::record::Outcome;
 
 use super::Command;
-
 use super::admission::delay::{Delay, OVERLOAD_WAIT_MAX};
 use super::execution::{Execution, FreshResponse, NO_DEADLINE, Report, Stage};
 use super::policy::Policy;

@@ -6,11 +6,10 @@
 //!
 //! A rule in *observe mode* lets every request pass, and only reports what it would have done.
 //! `once_per` guards an order whatever its key is, and `one_at_a_time` locks a customer's login
-//! *session* in place of a key. A [`Plan`](super::Plan) holds what is known of a guarded request until its body
-//! has arrived.
+//! *session* in place of a key. A [`Plan`](super::Plan) holds what is known of a guarded request
+//! until its body has arrived.
 
 use latchkey_core::config::{Config, KeyRule, Part, Rule, RuleMode};
-
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key;
 use latchkey_core::request::find_key::{self, Arrived};

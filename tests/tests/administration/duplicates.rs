@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use latchkey_core::time::StoreTime;
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::redis::RedisServer;
 use latchkey_harness::sizes::size;
@@ -15,8 +17,6 @@ use latchkey_tests::stage::Setup;
 use latchkey_tests::wait::until;
 
 use crate::site::{SQLITE, Site, postgres_url, with_rules};
-
-const DAY_US: u64 = 86_400_000_000;
 
 /// More than any test has.
 const ENTRIES_MAX: usize = 1_000;
@@ -76,13 +76,17 @@ async fn open(site: &Site<'_>, url: &str) -> anyhow::Result<Arc<Driver>> {
 
 async fn stored(site: &Site<'_>, url: &str) -> anyhow::Result<Vec<Duplicate>> {
     let (driver, list) = (open(site, url).await?, List::Suspected);
-    let page =
-        driver.bookkeeping().duplicates.page(list, list.before(u64::MAX), ENTRIES_MAX).await?;
+    let page = driver
+        .bookkeeping()
+        .duplicates
+        .page(list, list.before(StoreTime(u64::MAX)), ENTRIES_MAX)
+        .await?;
     page.into_iter().map(|listed| listed.duplicate.context("unreadable")).collect()
 }
 
 fn days_earlier(entry: &Duplicate, days: u64) -> Duplicate {
-    let (at_us, created_at_us) = (entry.at_us - days * DAY_US, entry.created_at_us - days * DAY_US);
+    let earlier = Duration::from_hours(24 * days);
+    let (at_us, created_at_us) = (entry.at_us.minus(earlier), entry.created_at_us.minus(earlier));
     Duplicate { at_us, created_at_us, ..entry.clone() }
 }
 
@@ -93,7 +97,7 @@ async fn let_forty_days_pass(site: &Site<'_>, url: &str) -> anyhow::Result<Vec<D
     let driver = open(site, url).await?;
     let duplicates = &driver.bookkeeping().duplicates;
     while !stored(site, url).await?.is_empty() {
-        duplicates.trim(u64::MAX).await?;
+        duplicates.trim(StoreTime(u64::MAX)).await?;
     }
     let aged: Vec<_> = entries.iter().map(|entry| days_earlier(entry, 40)).collect();
     duplicates.write(aged.clone()).await?;
@@ -121,8 +125,8 @@ async fn each_is_in_the_file_once(url: &str) {
         site.stage.server.kill();
         site.stage.server.start_again().await?;
 
-        let from = utc(newest_first[newest_first.len() - 1].at_us, "%Y-%m-%d")?;
-        let to = utc(newest_first[0].at_us, "%Y-%m-%d")?;
+        let from = utc(newest_first[newest_first.len() - 1].at_us.0, "%Y-%m-%d")?;
+        let to = utc(newest_first[0].at_us.0, "%Y-%m-%d")?;
         let export = format!("{DUPLICATES} --from {from} --to {to}");
         let lines = until("the server answers", async || csv(site, &export).map(Some)).await?;
         ensure!(labels(&lines).len() == count, "{} labels", labels(&lines).len());
@@ -135,14 +139,14 @@ async fn each_is_in_the_file_once(url: &str) {
                 ("Rule", "orders".to_owned()),
                 ("Upstream key", upstream_key.clone()),
                 ("Label", entry.label.clone()),
-                ("Time (UTC)", utc(entry.at_us, "%Y-%m-%d %H:%M:%S")?),
-                ("First sent (UTC)", utc(entry.created_at_us, "%Y-%m-%d %H:%M:%S")?),
+                ("Time (UTC)", utc(entry.at_us.0, "%Y-%m-%d %H:%M:%S")?),
+                ("First sent (UTC)", utc(entry.created_at_us.0, "%Y-%m-%d %H:%M:%S")?),
             ];
             for (column, value) in expected {
                 ensure!(line[column] == value, "{column} is not {value}: {line:?}");
             }
         }
-        let next_day = utc(newest_first[0].at_us + DAY_US, "%Y-%m-%d")?;
+        let next_day = utc(newest_first[0].at_us.plus(Duration::from_hours(24)).0, "%Y-%m-%d")?;
         ensure!(csv(site, &format!("{DUPLICATES} --from {next_day}"))?.is_empty());
         Ok(())
     })

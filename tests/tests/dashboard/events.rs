@@ -1,6 +1,7 @@
 //! Events that were refused, and events that are to run again.
 
 use anyhow::ensure;
+use latchkey_core::time::micros;
 use latchkey_tests::scenario::{check_replay, check_status, pay_without_key};
 use latchkey_tests::stage::{Options, Setup, StoreKind};
 use latchkey_tests::wait::until;
@@ -39,7 +40,9 @@ async fn an_operator_sees_a_refused_event_and_lets_a_completed_one_run_again() {
             let body = json!({ "text": "msg_small" });
             let found = visit.api(act, &anna.token, "/keys/find", Some(&body)).await?;
             let age = found["now_us"].as_u64().zip(found["keys"][0]["changed_at_us"].as_u64());
-            Ok(age.filter(|(now, then)| now.saturating_sub(*then) > latchkey_core::record::REST_US))
+            Ok(age.filter(|(now, then)| {
+                now.saturating_sub(*then) > micros(latchkey_core::record::REST)
+            }))
         })
         .await?;
         anna.click_named("button span", "Search").await?;

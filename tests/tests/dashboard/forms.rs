@@ -1,6 +1,7 @@
 //! Forms that change something: they send once, refuse what cannot work, and leave no stale view.
 
 use anyhow::{Context as _, ensure};
+use latchkey_core::time::micros;
 use latchkey_tests::client::Client;
 use latchkey_tests::scenario::{check_status, pay};
 use latchkey_tests::stage::SECRET;
@@ -268,7 +269,7 @@ async fn no_page_keeps_showing_a_deleted_key() {
         until("the key has rested for long enough to be deleted", async || {
             let key = visit.api(act, &anna.token, &path, None).await?;
             let last = key["timeline"].as_array().and_then(|all| all.last()?["at_us"].as_u64());
-            let rested_at_us = last.context("no timeline")? + latchkey_core::record::REST_US;
+            let rested_at_us = last.context("no timeline")? + micros(latchkey_core::record::REST);
             Ok((key["now_us"].as_u64() > Some(rested_at_us)).then_some(()))
         })
         .await?;

@@ -1,5 +1,7 @@
 //! Silence is no success: of a service, of a gateway, or in a client's report.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, ensure};
 use latchkey_state::statistics::Statistic;
 use latchkey_state::tables::{RowChange, Table};
@@ -96,7 +98,7 @@ async fn share_stopped_gateways(act: &Act<'_>) -> anyhow::Result<()> {
     let add = |groups: Option<Vec<Value>>, _| {
         let mut groups = groups.unwrap_or_default();
         groups.push(group.clone());
-        (Some(RowChange::Put(groups, Kept::Until(now.plus(3_600_000_000)))), ())
+        (Some(RowChange::Put(groups, Kept::Until(now.plus(Duration::from_hours(1))))), ())
     };
     let fleet = Table::<Vec<Value>>::new(driver.side_data(), Collection::Accounts);
     Ok(fleet.update(Name([3; 32]), add).await?)

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use latchkey_core::questions::pause as pause_of;
 use latchkey_core::record::OnAmbiguous;
-use latchkey_core::time::micros;
+
 use tokio::time::timeout;
 
 use super::{

@@ -18,7 +18,6 @@ use crate::tests::world::{SECOND_US, World, claim, defaults, fail, identity};
 use crate::{AdminPlane, AdminSettings, NotifyError, WebhookSecrets, WebhookSettings, WebhookUrl};
 
 const MINUTE_US: u64 = 60 * SECOND_US;
-const DAY_US: u64 = 24 * 60 * MINUTE_US;
 
 struct Fleet {
     world: World,

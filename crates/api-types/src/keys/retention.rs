@@ -70,7 +70,7 @@ pub struct ExpiredKey {
 
 impl KeySummary {
     /// A warning such as "expires in 2 days", if the key is stuck and expires within
-    /// [`EXPIRY_WARNING`] of `now_us`.
+    /// [`EXPIRY_WARNING`] of `now`.
     #[must_use]
     pub fn expiry_warning(&self, now: StoreTime) -> Option<String> {
         if !self.stuck {

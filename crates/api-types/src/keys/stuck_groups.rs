@@ -232,7 +232,7 @@ impl StuckGroup {
         format!("{}, {}, {}, {keys}", self.endpoint(), self.failure(), self.period(time))
     }
 
-    /// How many keys cannot be released at `now_us`, in a sentence. `None` if all can.
+    /// How many keys cannot be released at `now`, in a sentence. `None` if all can.
     #[must_use]
     pub fn waiting(&self, now: StoreTime) -> Option<String> {
         if self.must_wait == 0 {

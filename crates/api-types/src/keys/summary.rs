@@ -163,10 +163,10 @@ pub struct KeySummary {
     /// When the key expires, in µs since the Unix epoch. After that, a retry runs as a new request.
     #[cfg_attr(feature = "openapi", schema(value_type = u64))]
     pub expires_at_us: StoreTime,
-    /// If you resolve the key, retries get your result for at least this long.
+    /// If you resolve the key, retries get your result for at least this long, in µs.
     #[serde(default)]
     pub resolved_retention_us: u64,
-    /// The time left until the lease ends. None if no request is running.
+    /// The time left until the lease ends, in µs. None if no request is running.
     pub lease_left_us: Option<u64>,
     /// After a timeout: until when a gateway listens for the service's late answer, in µs since the
     /// Unix epoch. The service may still be working. None if no gateway listens.

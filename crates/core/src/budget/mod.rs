@@ -119,8 +119,8 @@ pub enum Posted {
 pub struct Denied {
     /// How many re-executions the retry budget currently allows within its window.
     pub quota: u64,
-    /// The time until the retry budget allows the next re-execution if it gets no other update, in
-    /// µs. At most until its window ends.
+    /// The time until the retry budget allows the next re-execution if it gets no other update.
+    /// At most until its window ends.
     pub after: Duration,
 }
 

@@ -292,7 +292,7 @@ impl StoreStamp {
         }
     }
 
-    /// Shortens the recorded data loss to begin at `at_us`, because a backup from that time was
+    /// Shortens the recorded data loss to begin at the time `at`, because a backup from that time was
     /// restored.
     pub fn restored(&mut self, at: StoreTime) {
         if let Some(loss) = &mut self.loss
@@ -304,7 +304,7 @@ impl StoreStamp {
         }
     }
 
-    /// Marks the data loss as acknowledged, unless it has grown beyond the `until_us` that the
+    /// Marks the data loss as acknowledged, unless it has grown beyond the `until` that the
     /// operator saw.
     pub fn acknowledge(&mut self, until: StoreTime) {
         if let Some(loss) = &mut self.loss

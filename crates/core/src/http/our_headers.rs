@@ -20,7 +20,7 @@ headers! {
     /// From a client: its idempotency key. To the upstream: the key that the gateway derives from
     /// the client's.
     KEY = "idempotency-key",
-    /// To the upstream: the upstream key, if [`KEY`] has the client's own key or is left out.
+    /// In a request: the upstream key, if [`KEY`] has the client's own key or is left out.
     OPERATION = "idempotency-operation",
     /// To the upstream: the attempt's number.
     ATTEMPT = "idempotency-attempt",

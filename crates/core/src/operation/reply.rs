@@ -71,7 +71,7 @@ pub struct Claimed {
     /// Whether this is a repeat of a claim that was already granted. Servers use it for counting,
     /// and do not send it.
     pub repeated: bool,
-    /// The remaining lease in µs, counted from when the claim was sent.
+    /// The remaining lease, counted from when the claim was sent.
     pub lease_left: Duration,
     /// The record's request fingerprint, and the derived idempotency key that is sent upstream.
     pub candidate: Candidate,
@@ -87,7 +87,7 @@ pub enum Verdict<O = Sealed> {
     InProgress {
         /// How long the execution has been running.
         age: Duration,
-        /// How long the execution's lease has left, in µs; 0 if it is lost.
+        /// How long the execution's lease has left; 0 if it is lost.
         lease_left: Duration,
     },
     /// The key is completed with this outcome.

@@ -21,8 +21,7 @@ use crate::record::attempts::Attempt;
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
-/// How long a server asks the service about one attempt's outcome before it notifies an operator,
-/// in µs.
+/// How long a server asks the service about one attempt's outcome before it notifies an operator.
 pub const PATIENCE: Duration = Duration::from_mins(30);
 
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -85,7 +84,7 @@ impl UnknownOutcome {
     }
 }
 
-/// The backoff after `count` polls of the service have left an outcome unknown, in µs: 1 s, 2 s,
+/// The backoff after `count` polls of the service have left an outcome unknown: 1 s, 2 s,
 /// 4 s, at most 20 s.
 #[must_use]
 pub fn pause(count: u32) -> Duration {
@@ -93,8 +92,8 @@ pub fn pause(count: u32) -> Duration {
     FIRST_PAUSE.saturating_mul(factor).min(LONGEST_PAUSE)
 }
 
-/// The pause before a retry after the service has reported `count` attempts in a row as not done,
-/// in µs: none, 1 s, 2 s, and at most 20 s. The number of such attempts is unlimited, so even a
+/// The pause before a retry after the service has reported `count` attempts in a row as not done:
+/// none, 1 s, 2 s, and at most 20 s. The number of such attempts is unlimited, so even a
 /// long outage needs no operator.
 #[must_use]
 pub fn pause_after_close(count: u32) -> Duration {

@@ -21,7 +21,8 @@ pub struct Terms {
     pub held_ttl: Duration,
     /// The limits for unauthenticated requests. One authenticated claim sets this to `None` for good.
     pub strangers: Option<Strangers>,
-    /// Whether the upstream gets the upstream key. The first claim decides. `None` in older records.
+    /// Whether the upstream key replaces the client's. The first claim decides.
+    /// `None` in older records.
     pub derives_key: Option<bool>,
     /// Whether two operators have to agree on a change to the key. True once any claim has carried this setting.
     pub second_person: bool,

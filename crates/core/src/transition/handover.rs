@@ -106,7 +106,7 @@ fn may_take_key(record: &Record, claim: &Claim) -> bool {
     !has_claimed_before && !claim.waited
 }
 
-/// The claim's fingerprint under the record's secret. The upstream must see the same upstream key as
+/// The claim's fingerprint under the record's secret. The service must see the same upstream key as
 /// before, and the upstream key depends on the secret.
 fn candidate_with_same_secret<'a>(record: &Record, claim: &'a Claim) -> Option<&'a Candidate> {
     let stored = &record.candidate;

@@ -13,6 +13,7 @@ mod unfinished;
 
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
 
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
@@ -42,9 +43,9 @@ fn claim(execution: u8) -> Vec<u8> {
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 3,
-            lease_us: 3_600_000_000,
-            ttl_us: 3_600_000_000,
-            held_ttl_us: 3_600_000_000,
+            lease: Duration::from_hours(1),
+            ttl: Duration::from_hours(1),
+            held_ttl: Duration::from_hours(1),
             strangers: None,
             derives_key: None,
             second_person: false,
@@ -55,7 +56,7 @@ fn claim(execution: u8) -> Vec<u8> {
         gateway: "edge-1".into(),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,

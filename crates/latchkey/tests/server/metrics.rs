@@ -3,7 +3,7 @@
 #[path = "../../../../tests/src/manual/generated.rs"]
 mod generated;
 
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use latchkey_core::operation::{Fail, FailKind, FilterEvent, Reply, Timing};
 use latchkey_core::record::ExecutionId;
@@ -75,7 +75,7 @@ fn every_metric_and_its_labels_are_documented_and_no_other_is() {
         fingerprint: None,
         kind: FailKind::Ambiguous,
         status: None,
-        retry_after_us: 0,
+        retry_after: Duration::ZERO,
         subject: subject(),
         timing: Timing::InTime,
     };

@@ -52,7 +52,7 @@ const GRANT_ROUND_TRIPS: u32 = 3;
 /// them.
 const DEPOSITS_AT_ONCE: usize = 100;
 
-/// From this round-trip time on, in µs, withdrawing retry tokens would noticeably delay the rest of
+/// From this round-trip time on, withdrawing retry tokens would noticeably delay the rest of
 /// the batch.
 const FAR_ROUND_TRIP: Duration = Duration::from_millis(10);
 

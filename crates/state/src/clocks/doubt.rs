@@ -43,7 +43,7 @@ impl ClockDoubt {
         if elapsed > STEADY { reading } else { reference }
     }
 
-    /// Distrusts the store's clock for at least `for` from the server's time `local_now`.
+    /// Distrusts the store's clock for at least `duration` from the server's time `local_now`.
     pub(crate) fn extend(&self, local_now: StoreTime, duration: Duration) {
         self.0.fetch_max(local_now.plus(duration).0, Ordering::SeqCst);
     }

@@ -22,7 +22,7 @@ use crate::{Name, SwapResult, Swapped, Version, Write};
 /// per second.
 const CLAIMS_MAX: usize = 1 << 17;
 
-/// A restart or failover pauses writes for longer than this, in µs, and loses the newest writes
+/// A restart or failover pauses writes for longer than this, and loses the newest writes
 /// first. So it is enough to check the last write before each pause.
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -180,7 +180,7 @@ impl RecentWrites {
         unstamped.push(Unstamped { at: now, write });
     }
 
-    /// Stops tracking the writes to this `part` of the store that precede its stamp `at_us`. After
+    /// Stops tracking the writes to this `part` of the store that precede its stamp `at`. After
     /// a new data loss, starts the search for lost claims whose requests ran again.
     pub(super) fn note_stamp(&self, part: usize, at: StoreTime, has_new_loss: bool) {
         let mut lists = self.0.lock();

@@ -8,8 +8,7 @@ use super::PAGE_SIZE;
 use crate::tables::Log;
 use crate::{Collection, Entry, Kept, Store, StoreError};
 
-/// An entry of the audit log is covered by a signed block of the log's chain within this time, in
-/// µs.
+/// An entry of the audit log is covered by a signed block of the log's chain within this time.
 const BLOCK_DELAY: Duration = Duration::from_mins(1);
 
 /// The number of the latest block in the audit log's chain, or 0.

@@ -7,11 +7,12 @@ use futures_util::future::join_all;
 use latchkey_core::budget::{AccountId, Budget, Denied, Entry, Limits, Posted, Posting, Scope};
 use latchkey_core::operation::{Claim, FailKind, Operation, Reply, Verdict};
 use latchkey_core::record::Terms;
+use latchkey_core::time::SECOND;
 use latchkey_state::budgets::{Accounts, Budgets};
 use latchkey_state::faulty::Fault;
 use tokio::task::JoinSet;
 
-use crate::support::{SECOND, World, claim, claiming, fail, identity, in_time, subject};
+use crate::support::{World, claim, claiming, fail, identity, in_time, subject};
 
 /// A retry budget of ten retries in ten seconds, plus one for every ten first executions.
 pub(crate) const LIMITS: Limits = Limits { ratio_permille: 100, min_per_s: 1, window_s: 10 };

@@ -10,10 +10,11 @@ use latchkey_core::record::{
     Fence, HISTORY_MAX, History, OnAmbiguous, Record, State, Terms, Trail,
 };
 use latchkey_core::seal::Sealed;
+use latchkey_core::time::SECOND;
 use latchkey_core::time::StoreTime;
 
 use crate::support::{
-    LEASE, SECOND, World, candidate, claim, claim_under, execution, fail, identity, in_progress,
+    LEASE, World, candidate, claim, claim_under, execution, fail, identity, in_progress,
     mismatched, response, subject, terms,
 };
 

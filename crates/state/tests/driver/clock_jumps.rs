@@ -9,11 +9,12 @@ use latchkey_core::operation::{
     Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
 };
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::time::SECOND;
 use latchkey_core::time::micros;
 use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{Driver, StoreClock};
 
-use crate::support::{SECOND, START, claim_under, claiming, fail, identity, in_time, response};
+use crate::support::{START, claim_under, claiming, fail, identity, in_time, response};
 
 const TWO_YEARS: Duration = Duration::from_hours(2 * 365 * 24);
 const HELD: u8 = 1;

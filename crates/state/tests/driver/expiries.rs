@@ -8,10 +8,11 @@ use latchkey_core::operation::{
     Claim, Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply,
 };
 use latchkey_core::record::{OnAmbiguous, Subject};
+use latchkey_core::time::SECOND;
 use latchkey_state::faulty::Fault;
 
 use crate::support::{
-    HELD_TTL, SECOND, World, claim, claim_under, claiming, fail, identity, in_time, subject,
+    HELD_TTL, World, claim, claim_under, claiming, fail, identity, in_time, subject,
 };
 
 /// Gives key 1 an unknown outcome that blocks its retries, and lets the key expire.

@@ -14,6 +14,7 @@ use latchkey_core::operation::{
 };
 use latchkey_core::record::counter::Counts;
 use latchkey_core::record::{Fence, OnAmbiguous, REST, Record, Terms};
+use latchkey_core::time::SECOND;
 use latchkey_core::time::{StoreTime, micros};
 use latchkey_core::transition;
 use latchkey_state::budgets::Accounts;
@@ -23,7 +24,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 use crate::support::{
-    HELD_TTL, LEASE, SECOND, TTL, World, candidate, claim, fail, identity, response, subject, terms,
+    HELD_TTL, LEASE, TTL, World, candidate, claim, fail, identity, response, subject, terms,
 };
 
 /// This many random sequences of this length reach every state transition but the rarest.

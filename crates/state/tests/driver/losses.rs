@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use latchkey_core::operation::{Claim, FilterEvent, Reply, Verdict};
+use latchkey_core::time::SECOND;
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::duplicates::Cause;
 use latchkey_state::duplicates::List;
 use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Name};
 
-use crate::support::{SECOND, World, claim, identity, in_time, response};
+use crate::support::{World, claim, identity, in_time, response};
 
 fn heeding(execution: u8) -> Claim {
     Claim { heeds_loss: true, ..claim(execution) }

@@ -3,9 +3,10 @@
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour, Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::Subject;
+use latchkey_core::time::SECOND;
 use latchkey_state::Driver;
 
-use crate::support::{SECOND, World, claim};
+use crate::support::{World, claim};
 
 /// Claims the test key as the Envoy filter does. `namespaces` has the current namespace, then the former ones.
 async fn ask(driver: &Driver, execution: u8, namespaces: &[&str]) -> Reply {

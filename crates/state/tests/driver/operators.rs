@@ -2,8 +2,9 @@
 
 use latchkey_core::operation::{FailKind, OperatorEvent, OperatorReply, Reply, Seen, Verdict};
 use latchkey_core::record::{CompletedBy, Fence, OnAmbiguous, State};
+use latchkey_core::time::SECOND;
 
-use crate::support::{LEASE, SECOND, World, claim, claim_under, in_progress, response};
+use crate::support::{LEASE, World, claim, claim_under, in_progress, response};
 
 const RELEASE: OperatorEvent = OperatorEvent::Release { force: false, accepts_other_keys: false };
 

@@ -6,10 +6,11 @@ use latchkey_core::operation::{
     Fail, FailKind, FilterEvent, OperatorEvent, Reply, Ticket, Verdict,
 };
 use latchkey_core::record::{CompletedBy, Fence, FinalKind, OnAmbiguous, Sealed, State, Subject};
+use latchkey_core::time::SECOND;
 use latchkey_core::time::micros;
 
 use crate::support::{
-    LEASE, SECOND, World, candidate, claim, claim_under, execution, fail, in_progress, mismatched,
+    LEASE, World, candidate, claim, claim_under, execution, fail, in_progress, mismatched,
     response, subject, terms,
 };
 

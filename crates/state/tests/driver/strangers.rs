@@ -12,10 +12,11 @@ use latchkey_core::record::{FinalKind, OnAmbiguous, Strangers, Subject, Terms};
 use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::DAY;
+use latchkey_core::time::SECOND;
 use latchkey_state::Collection;
 use latchkey_state::faulty::Fault;
 
-use crate::support::{SECOND, World, candidate, claim, claiming, fail, in_time, response, subject};
+use crate::support::{World, candidate, claim, claiming, fail, in_time, response, subject};
 
 const LIMIT: u8 = 3;
 

@@ -13,7 +13,6 @@ use latchkey_core::operation::{
 use latchkey_core::record::counter::Counts;
 use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, REST, Record, Subject, Terms};
 use latchkey_core::seal::Sealed;
-pub(crate) use latchkey_core::time::SECOND;
 use latchkey_core::time::{StoreTime, micros};
 use latchkey_state::clocks::SILENCE;
 use latchkey_state::faulty::{Fault, Faulty};
@@ -56,7 +55,7 @@ impl World {
         self.clock.now()
     }
 
-    /// Advances the clock by `us` while the server pings the store.
+    /// Advances the clock by `duration` while the server pings the store.
     pub(crate) async fn pass(&self, duration: Duration) {
         let mut left = duration;
         while left > Duration::ZERO {
@@ -67,7 +66,7 @@ impl World {
         }
     }
 
-    /// Lets `us` pass while no server uses the store.
+    /// Lets `duration` pass while no server uses the store.
     pub(crate) fn outage(&self, duration: Duration) {
         self.clock.advance(micros(duration));
     }

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use latchkey_core::operation::{FailKind, Reply};
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::time::SECOND;
 use latchkey_state::clocks::SILENCE;
 
-use crate::support::{
-    HELD_TTL, LEASE, SECOND, TTL, World, claim_under, in_progress, mismatched, response,
-};
+use crate::support::{HELD_TTL, LEASE, TTL, World, claim_under, in_progress, mismatched, response};
 
 #[tokio::test]
 async fn the_fencing_token_keeps_growing_after_a_key_expires() {

@@ -8,11 +8,12 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Operation, Reply};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_core::retention::Waiting;
+use latchkey_core::time::SECOND;
 use latchkey_state::driver::ReadLimits;
 use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
-use crate::support::{SECOND, TTL, World, claim, claim_under, claiming, fail, in_time};
+use crate::support::{TTL, World, claim, claim_under, claiming, fail, in_time};
 
 const STEP: usize = 50;
 const STUCK: Range<u16> = 0..40;

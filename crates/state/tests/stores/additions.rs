@@ -1,8 +1,8 @@
 //! Dependent inserts: entries that a store creates in the same request as a write, if that write succeeds.
 
 use latchkey_core::record::counter::{Counter, Counts};
-use latchkey_core::time::StoreTime;
-use latchkey_state::stores::KEPT_LONGER_US;
+use latchkey_core::time::{StoreTime, micros};
+use latchkey_state::stores::KEPT_LONGER;
 use latchkey_state::{Addition, Answers, Collection, Kept, Name, Store, Swapped, Value, Write};
 
 use crate::support::{EVER, Fixture, listed, name, now, put, swap, swap_in, value};
@@ -35,7 +35,7 @@ pub(crate) async fn an_extra_entry_is_created_only_if_its_write_succeeds_and_its
         |n: u8, value: &Value| Write { name: near(n), ..put(0, None, value, Kept::Listed) };
     swap(&*store, create(1, &old)).await;
     swap_in(&*store, Collection::Labels, create(13, &old)).await;
-    let long_ago = StoreTime(now(&*store).await.0 - 2 * KEPT_LONGER_US);
+    let long_ago = StoreTime(now(&*store).await.0 - micros(2 * KEPT_LONGER));
 
     let writes = vec![
         Write { counts, ..create(0, &new) },

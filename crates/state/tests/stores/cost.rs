@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use latchkey_core::config::Config;
@@ -142,7 +143,8 @@ fn claim(rule: &str, order: u8, key: u8, step: usize, at_once: u8) -> (Identity,
     let usual = claim_under(1, OnAmbiguous::Hold);
     let execution = execution(step as u8 + 1);
     // Use long leases, so that none expires on a slow machine.
-    let terms = Terms { lease_us: 600_000_000, ttl_us: 3_600_000_000, ..usual.terms };
+    let terms =
+        Terms { lease: Duration::from_mins(10), ttl: Duration::from_hours(1), ..usual.terms };
     (
         Identity::of(&subject),
         Claim { subject, execution, terms, deliveries: vec![[key; 32]], ..usual },

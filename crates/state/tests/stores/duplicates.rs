@@ -1,6 +1,6 @@
 //! Tests the list of suspected duplicates: requests that may have run twice.
 
-use latchkey_core::time::DAY;
+use latchkey_core::time::{DAY, StoreTime, micros};
 use latchkey_core::transition::duplicates::Cause;
 use latchkey_state::duplicates::{Duplicate, List};
 use latchkey_state::{Driver, StoreClock};
@@ -25,8 +25,8 @@ fn entry(at_us: u64, cause: Cause) -> Duplicate {
         label: format!("order-{at_us}"),
         upstream_key: String::new(),
         request_id: String::new(),
-        created_at_us: at_us,
-        at_us,
+        created_at_us: StoreTime(at_us),
+        at_us: StoreTime(at_us),
         fence: at_us,
         cause,
         check: None,
@@ -35,7 +35,7 @@ fn entry(at_us: u64, cause: Cause) -> Duplicate {
 }
 
 async fn all(driver: &Driver, list: List) -> Vec<Duplicate> {
-    let (mut found, mut after) = (Vec::new(), list.before(u64::MAX));
+    let (mut found, mut after) = (Vec::new(), list.before(StoreTime(u64::MAX)));
     loop {
         let page = driver.bookkeeping().duplicates.page(list, after, 250).await.unwrap();
         let Some(last) = page.last() else { return found };
@@ -48,7 +48,7 @@ pub(crate) async fn suspected_duplicates_survive_a_server_restart_until_they_are
     fixture: impl Fixture,
 ) {
     let first_server = start_server(&fixture).await;
-    let then_us = first_server.moment().now.0 - 40 * DAY;
+    let then_us = first_server.moment().now.0 - micros(40 * DAY);
     let newest_first: Vec<_> =
         (0..600).rev().map(|number| entry(then_us + number, Cause::UnknownOutcome)).collect();
     let released = vec![entry(then_us + 300, Cause::Release)];
@@ -58,7 +58,7 @@ pub(crate) async fn suspected_duplicates_survive_a_server_restart_until_they_are
 
     let server = start_server(&fixture).await;
     assert_eq!(all(&server, List::Suspected).await, newest_first);
-    server.bookkeeping().duplicates.trim(then_us + 100).await.unwrap();
+    server.bookkeeping().duplicates.trim(StoreTime(then_us + 100)).await.unwrap();
     assert_eq!(all(&server, List::Suspected).await, newest_first[..500]);
     assert_eq!(all(&server, List::AfterRelease).await, released);
 }

@@ -1,8 +1,8 @@
 //! The store's contract, tested with a single server.
 
 use latchkey_core::record::counter::{Counter, Counts};
-use latchkey_core::time::StoreTime;
-use latchkey_state::stores::KEPT_LONGER_US;
+use latchkey_core::time::{StoreTime, micros};
+use latchkey_state::stores::KEPT_LONGER;
 use latchkey_state::{Change, Collection, Kept, Swapped, Write};
 
 use crate::support::{EVER, Fixture, get, listed, name, now, put, swap, swap_in, value};
@@ -191,7 +191,7 @@ pub(crate) async fn listing_a_collection_omits_an_entry_once_it_gets_an_expiry(
 pub(crate) async fn entries_are_dropped_after_their_expiry_and_not_before(fixture: impl Fixture) {
     let store = fixture.store();
     let now = now(&*store).await;
-    let (just, long_ago) = (StoreTime(now.0 - 1), StoreTime(now.0 - 2 * KEPT_LONGER_US));
+    let (just, long_ago) = (StoreTime(now.0 - 1), StoreTime(now.0 - micros(2 * KEPT_LONGER)));
     let kept = [Kept::Until(just), Kept::Until(long_ago), Kept::Until(EVER), Kept::Listed];
     for (n, kept) in (0..).zip(kept) {
         swap(&*store, put(n, None, &value("1"), kept)).await;

@@ -2,6 +2,7 @@
 //! lose it independently.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use latchkey_harness::redis::Cluster;
 use latchkey_state::open::{connect, drive};
@@ -17,7 +18,7 @@ async fn scans_and_data_loss_detection_cover_every_redis_cluster_node() {
     let store = connect(&url.parse().unwrap()).await.unwrap();
     let driver = drive(store.clone()).await.unwrap();
     driver.watch().await.unwrap();
-    let end = now(&*store).await.plus(3_600_000_000);
+    let end = now(&*store).await.plus(Duration::from_hours(1));
     let kinds = [(Collection::Records, Kept::Until(end)), (Collection::Audit, Kept::Listed)];
     let entries = |n| {
         kinds.map(|(collection, kept)| Entry { collection, name: name(n), value: value("v"), kept })

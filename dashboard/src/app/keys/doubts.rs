@@ -35,7 +35,7 @@ pub(crate) fn of_key<'a>(
     list_with(doubts, |doubt| fact(app, doubt, key.may_run_until_us))
 }
 
-/// The sentence of `doubt`. "Still working" ends by itself at `may_run_until_us`, so until then it
+/// The sentence of `doubt`. "Still working" ends by itself at `may_run_until`, so until then it
 /// says how long to wait.
 fn fact(app: App, doubt: &Doubt, may_run_until: Option<StoreTime>) -> AnyView {
     let fact = with_local_times(&doubt.fact);

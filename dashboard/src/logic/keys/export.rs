@@ -20,7 +20,7 @@ const HEADS: [&str; 13] = [
     "identity",
 ];
 
-/// `keys` as a CSV file. `write_time` gets µs since the Unix epoch.
+/// `keys` as a CSV file.
 ///
 /// The file leaves the company, so it lacks the clients' own keys, which open stored responses.
 #[must_use]

@@ -216,7 +216,7 @@ pub(in crate::engine) fn read_call_result(result: CallResult) -> Result<RawReply
 /// The server's reply in the `body` of a response with status 200.
 fn decode_reply(body: &[u8]) -> Result<RawReply, CallError> {
     match read_reply(body) {
-        // Only our server sends `now`. One that does not ask for deliveries also misreads other
+        // Only our server sends `now_us`. One that does not ask for deliveries also misreads other
         // operations, so no request goes upstream even if it has granted a claim.
         Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => Err(CallError::new(
             CallFailure::NotApplied,

@@ -73,7 +73,7 @@ impl Engine {
 }
 
 impl Execution {
-    /// What is needed to give the client its own key back, if the upstream echoes the upstream key
+    /// What is needed to give the client its own key back, if the service echoes the upstream key
     /// in a response header. `None` without a ticket.
     fn key_echo_for(&self, request: &Request, rule: &Rule) -> Option<KeyEcho> {
         let upstream_key = &self.ticket()?.candidate.upstream_key;
@@ -168,7 +168,7 @@ impl Execution {
 /// Shows the upstream the same key in all attempts, also if the rule has changed between them.
 ///
 /// Say that attempt 1 of `order-7` sent the client's own key, and the rule now sends upstream keys.
-/// An upstream that removes duplicates would take an upstream key for a new payment. So the settings
+/// A service that removes duplicates would take an upstream key for a new payment. So the settings
 /// in the record decide, and attempt 2 sends `order-7` again.
 fn set_key_headers(
     request: &mut Request,
@@ -196,7 +196,7 @@ fn set_key_headers(
     if sends_upstream_key {
         our_headers.extend(with_upstream_key(rule, request.upstream_key, upstream_key, client_key));
     } else {
-        // The upstream gets the client's key, and the upstream key in a header of its own.
+        // The service gets the client's key, and the upstream key in a header of its own.
         our_headers.push((ours::OPERATION.to_owned(), upstream_key.clone()));
     }
 }

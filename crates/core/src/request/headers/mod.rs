@@ -264,7 +264,7 @@ fn add_key_header(
     }
 }
 
-/// Whether the upstream gets the client's own key, instead of the upstream key.
+/// Whether the service gets the client's own key, instead of the upstream key.
 fn keeps_key(key: &KeyRule) -> bool {
     match key.upstream {
         UpstreamKey::Derived | UpstreamKey::Operation => false,

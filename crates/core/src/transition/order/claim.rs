@@ -34,7 +34,7 @@ use crate::transition::{Env, Safeguard, Step, claim as key_claim, verdict};
 /// Backoff starts once more than this many keys have tried to pay an order.
 const TRIES_WITHOUT_PAUSE: usize = 8;
 
-/// Quadratic backoff between an order's payments: this many µs times the square of the number of
+/// Quadratic backoff between an order's payments: this pause times the square of the number of
 /// payments above `TRIES_WITHOUT_PAUSE`. 3 s after 20 payments, 3 minutes after 100.
 const PAUSE_UNIT: Duration = Duration::from_millis(20);
 

@@ -192,12 +192,12 @@ impl Store {
         Self { record: None, env, counts: Counts::default(), changed: false }
     }
 
-    /// Advances the store's clock by `us` microseconds.
+    /// Advances the store's clock by `duration`.
     pub(super) fn pass(&mut self, duration: Duration) {
         self.env.now = self.env.now.plus(duration);
     }
 
-    /// The store is down for `us`, and then records when the outage ended.
+    /// The store is down for `duration`, and then records when the outage ended.
     pub(super) fn outage(&mut self, duration: Duration) {
         self.pass(duration);
         self.env.resumed_at = self.env.now;

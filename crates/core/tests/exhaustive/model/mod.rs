@@ -55,7 +55,7 @@
 //! * **Claims** have never `waited`, have no retry budget, and do not stop after data loss. Each has one
 //!   fingerprint, made with one secret and one recipe.
 //! * **Rules** have no unauthenticated senders, so no webhook is forged. All have the same durations and number of
-//!   attempts, and `held_ttl_us` equals `ttl_us`.
+//!   attempts, and `held_ttl` equals `ttl`.
 //! * **Outcomes** have no body, so none is streamed. Their status is 201, or the one decline of their
 //!   world. None has `Idempotency-Outcome: declined`.
 //! * **Failures** have no status and no `Retry-After`. None is `SendAgain`, `Unavailable` or `HungUp`.

@@ -191,7 +191,7 @@ async fn record_loss(driver: &Driver, backup: &StoreStamp) -> Result<(), StoreEr
     driver.change_stamps(|stamp, moment| stamp.record_unwitnessed(found.clone(), moment.now)).await
 }
 
-/// The audit entries since `since_us` about tokens that operators have revoked, and keys that they
+/// The audit entries from `since` on about tokens that operators have revoked, and keys that they
 /// have deleted.
 pub(super) async fn removed_since(
     driver: &Driver,

@@ -12,7 +12,7 @@ use super::{chosen_zone, readings, union};
 use crate::error::FileError;
 use crate::file::words::clipped;
 
-/// A stated time that can mean more than this, in µs, is ambiguous. The longest day has 25 hours.
+/// A stated time that can mean more than this is ambiguous. The longest day has 25 hours.
 const STATED_RANGE_MAX: Duration = Duration::from_hours(25);
 
 pub(crate) fn is_exported_now(choices: &SettleChoices) -> bool {

@@ -49,9 +49,10 @@ impl Basis {
             FilterEvent::Claim(claim) => {
                 return Self::Assumed(Content::guess_for_claim(name, claim, owned));
             }
-            FilterEvent::Renew(ticket) | FilterEvent::Complete { ticket, .. } => ticket.execution,
-            FilterEvent::Fail(fail) => fail.execution,
-            FilterEvent::Unstored(response) => response.execution,
+            FilterEvent::Renew(_)
+            | FilterEvent::Complete { .. }
+            | FilterEvent::Fail(_)
+            | FilterEvent::Unstored(_) => event.execution(),
         };
 
         match owned.take(&name, execution) {

@@ -91,7 +91,7 @@ impl Bursts {
 
     /// All bursts that overlap `range`, as one. `range` is in s.
     ///
-    /// The key has had `total` rejections until `last_at_us`. Version 0.9.0 stored no bursts, so
+    /// The key has had `total` rejections until `last_at`. Version 0.9.0 stored no bursts, so
     /// the rejections that it has counted can be of any earlier time.
     pub(super) fn during(
         &self,

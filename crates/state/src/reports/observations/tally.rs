@@ -395,7 +395,7 @@ fn stop_code(forecast: &Forecast) -> Option<&'static str> {
 
 /// The statistics under which a request with this `forecast` counts.
 fn statistics_of(forecast: &Forecast) -> impl Iterator<Item = Statistic> {
-    let finding = forecast.finding.map(|finding| statistic(finding));
+    let finding = forecast.finding.map(statistic);
     let stopped = stop_code(forecast).is_some().then_some(Statistic::ObservedStopped);
     let cannot_tell = forecast.cannot_tell.is_some().then_some(Statistic::ObservedCannotTell);
     [finding, stopped, cannot_tell].into_iter().flatten()

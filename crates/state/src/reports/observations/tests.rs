@@ -11,6 +11,7 @@ use latchkey_core::record::{
 };
 use latchkey_core::time::{SECOND_US, StoreTime, micros};
 
+use super::list::statistic;
 use super::*;
 use crate::StoreClock;
 use crate::faulty::{Fault, Faulty};
@@ -106,7 +107,7 @@ async fn findings(first: ObservedRun, at_once: Vec<ObservedRun>) -> BTreeMap<Sta
     observations.flush(&driver, true).await.unwrap();
     let mut counts = BTreeMap::new();
     for listed in observations.list(&driver).await.unwrap() {
-        *counts.entry(listed.what.statistic()).or_default() += listed.count;
+        *counts.entry(statistic(listed.what)).or_default() += listed.count;
     }
     counts
 }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint, PartDigests};
@@ -45,9 +46,9 @@ pub(super) fn new_claim() -> Claim {
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 3,
-            lease_us: DAY,
-            ttl_us: DAY,
-            held_ttl_us: 30 * DAY,
+            lease: DAY,
+            ttl: DAY,
+            held_ttl: 30 * DAY,
             strangers: None,
             derives_key: None,
             second_person: false,
@@ -66,7 +67,7 @@ pub(super) fn new_claim() -> Claim {
         gateway: "gateway-7d9f8b6c5-x2x4k".to_owned(),
         budget: Budget::default(),
         waited: false,
-        age_us: 0,
+        age: Duration::ZERO,
         heeds_loss: false,
         has_default_loss: false,
         only_looks: false,
