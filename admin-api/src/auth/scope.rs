@@ -11,7 +11,7 @@ pub(crate) struct Scope(Option<BTreeSet<String>>);
 impl Scope {
     pub(crate) const ALL: Self = Self(None);
 
-    /// All that `lists` name. An empty list stands for all namespaces.
+    /// The union of `lists`. An empty list stands for all namespaces.
     pub(crate) fn of<'a>(lists: impl IntoIterator<Item = &'a Vec<String>>) -> Self {
         let mut names = BTreeSet::new();
         for list in lists {
@@ -37,6 +37,7 @@ impl Scope {
         self.0.as_ref().is_none_or(|names| names.contains(namespace))
     }
 
+    /// Whether this scope has each namespace of `other`.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         other.0.as_ref().map_or(self.0.is_none(), |names| names.iter().all(|name| self.has(name)))
     }

@@ -119,7 +119,7 @@ fn by_endpoint(requests: Vec<OverLimit>) -> Vec<EndpointOverLimit> {
     ) in endpoints
     {
         let words: Vec<_> =
-            path.split(['/', ':']).filter(|it| !matches!(*it, "" | "{id}")).collect();
+            path.split(['/', ':']).filter(|word| !matches!(*word, "" | "{id}")).collect();
         let name =
             format!("{rule}-{}", if words.is_empty() { "root".into() } else { words.join("-") });
         let fitting = exceeded

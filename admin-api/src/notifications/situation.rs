@@ -215,7 +215,8 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
         let keys: Vec<_> = page.iter().collect();
         let proposals = proposal::of_keys(admin, &keys).await?;
         for (identity, record) in keys {
-            if let Some(author) = proposals.get(identity).and_then(|it| it.author.as_ref())
+            if let Some(author) =
+                proposals.get(identity).and_then(|proposal| proposal.author.as_ref())
                 && !from_index.contains_key(identity)
             {
                 let version = format!("{} {author}", record.revision);

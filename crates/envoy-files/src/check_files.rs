@@ -41,7 +41,8 @@ pub fn findings_in_files(
 fn read_old(path: &Path) -> Result<Document, InputError> {
     let old = Document::read_envoy(path)?;
     let has_stubs = path.is_file()
-        && Source::new(&old, &[]).is_ok_and(|it| it.stubs.iter().any(|it| it.settings.is_none()));
+        && Source::new(&old, &[])
+            .is_ok_and(|source| source.stubs.iter().any(|stub| stub.settings.is_none()));
     if !has_stubs {
         return Ok(old);
     }

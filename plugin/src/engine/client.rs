@@ -59,7 +59,7 @@ impl Execution {
         if self.stream.is_some() {
             out.push(Command::Count(metric));
         }
-        self.answer_client(response.about(self.key_standing, &rule.responses), out);
+        self.answer_client(response.with_key_standing(self.key_standing, &rule.responses), out);
         self.stage = Stage::Gone;
     }
 

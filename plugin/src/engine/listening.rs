@@ -238,7 +238,7 @@ impl Execution {
         {
             let problem = responses::unknown_while_listening(rule);
             *response = HttpResponse::problem(&problem, &rule.responses)
-                .about(self.key_standing, &rule.responses);
+                .with_key_standing(self.key_standing, &rule.responses);
         }
     }
 

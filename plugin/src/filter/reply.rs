@@ -42,7 +42,7 @@ pub(super) fn send_with(
     before_send: impl FnOnce(&HttpResponse),
 ) {
     // Copy the rule's `echo` headers from the request.
-    response.repeat(|| host.map(Map::RequestHeaders));
+    response.add_echo_headers(|| host.map(Map::RequestHeaders));
 
     // Swap in this client's CORS headers, if it needs its own, and keep the common ones to put
     // back.
@@ -84,7 +84,7 @@ pub(super) fn replace(host: &dyn Host, response: &mut HttpResponse) {
         response.headers.push((ALLOW_CREDENTIALS.to_owned(), b"true".to_vec()));
     }
 
-    response.repeat(|| host.map(Map::RequestHeaders));
+    response.add_echo_headers(|| host.map(Map::RequestHeaders));
     host.answer(response);
 }
 

@@ -87,7 +87,8 @@ impl Plan {
     pub(crate) fn set_name(&mut self, rule: &Rule, version: usize, answer: Result<String, NoName>) {
         let Some(client) = rule.clients().nth(version) else { return };
         let name = answer.map_err(|why| (why, no_name(rule, why))).map(|name| {
-            let name = validate(client, name.into_bytes()).and_then(|it| with_realm(client, it));
+            let name =
+                validate(client, name.into_bytes()).and_then(|valid| with_realm(client, valid));
             name.map_err(|fault| invalid_name(client, &fault))
         });
 

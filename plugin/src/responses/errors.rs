@@ -36,7 +36,7 @@ impl HttpResponse {
             Verdict::Completed(Outcome::Response(response)) => {
                 let replay = if rule.key.is_session {
                     // A double click: the same request in the same session.
-                    Self::of_twin(response, &rule.responses)
+                    Self::of_double_click(response, &rule.responses)
                 } else {
                     Self::replay(response, &rule.responses)
                 };
@@ -210,7 +210,7 @@ pub fn login_unavailable(status: Option<u16>, backoff: Backoff) -> Problem {
     // Envoy itself makes these statuses if the service does not answer.
     let status = status.filter(|status| !matches!(status, 503 | 504));
     let answer =
-        status.map_or("no answer that it can read".to_owned(), |it| format!("status {it}"));
+        status.map_or("no answer that it can read".to_owned(), |status| format!("status {status}"));
     let detail = format!(
         "This attempt was not sent: the gateway has asked the service who calls, and got {answer}. \
          Retry with the same key."

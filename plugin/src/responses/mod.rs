@@ -2,7 +2,8 @@
 //!
 //! A *replay* is the stored response of an earlier request with the same idempotency key. A
 //! *problem* is an error of the gateway, by default as problem details in JSON. Many clients can
-//! share one [`HttpResponse`], so some headers are added for each client just before it is sent.
+//! share one [`HttpResponse`], so `add_retry_after`, `add_echo_headers` and `headers_for` run for
+//! each client, just before it is sent. The other methods run once, when the response is built.
 
 mod errors;
 mod facts;
@@ -38,9 +39,9 @@ pub struct HttpResponse {
     pub headers: Vec<(String, Vec<u8>)>,
     /// The whole response body.
     pub body: Vec<u8>,
-    /// The range from which [`HttpResponse::draw`] picks each client's `Retry-After`.
+    /// The range from which [`HttpResponse::add_retry_after`] picks each client's `Retry-After`.
     pub retry_after: Option<RetryAfter>,
-    /// The names of the request headers that [`HttpResponse::repeat`] copies into the response.
+    /// The names of the request headers that [`HttpResponse::add_echo_headers`] copies into the response.
     pub echo: Vec<String>,
     /// The outcome's name in the access log. With the prefix `latchkey_`, also Envoy's response
     /// code details.
@@ -96,8 +97,8 @@ impl HttpResponse {
         let is_event = rule.errors == ErrorFormat::Events;
         let status = if is_event { 503 } else { problem.status };
         let mut problem = Problem { status, ..problem.clone() };
-        // A session's request has no key. Once an earlier request has ended, a retry gets no
-        // replay, and would pay again.
+        // Under `one_at_a_time`, a request has no key. Once an earlier request has ended, a retry
+        // gets no replay, and would run again. So the error tells the client to check first.
         if rule.is_session && problem.retryable {
             problem = errors::check_first(&problem);
         }
@@ -171,7 +172,7 @@ impl HttpResponse {
 
     /// The replay for a double click under `one_at_a_time`, which locks a login session. The client
     /// has sent no idempotency key, so it gets none of Latchkey's headers.
-    fn of_twin(response: Response, rule: &ResponseRule) -> Self {
+    fn of_double_click(response: Response, rule: &ResponseRule) -> Self {
         Self {
             outcome: REPLAYED,
             has_key_succeeded: response.status < 400,
@@ -212,7 +213,7 @@ impl HttpResponse {
     /// succeeded, and the HTTP status of the key's result or last attempt. A replay gets headers on
     /// whether to retry, if needed.
     #[must_use]
-    pub fn about(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
+    pub fn with_key_standing(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
         let Some(key) = key else { return self };
         self.has_key_succeeded = key.standing == Standing::Succeeded;
 
@@ -230,7 +231,7 @@ impl HttpResponse {
     }
 
     /// Adds `Retry-After`, with the random number `random` as jitter. Call it once per client.
-    pub fn draw(&mut self, random: u64) {
+    pub fn add_retry_after(&mut self, random: u64) {
         if let Some(range) = self.retry_after {
             self.headers.retain(|(name, _)| name != RETRY_AFTER);
             let seconds = range.draw(random).to_string();
@@ -240,7 +241,7 @@ impl HttpResponse {
 
     /// Copies the rule's `echo` headers from the request into the response. Calls `request` only if
     /// the rule has such headers.
-    pub fn repeat(&mut self, request: impl FnOnce() -> Vec<(Vec<u8>, Vec<u8>)>) {
+    pub fn add_echo_headers(&mut self, request: impl FnOnce() -> Vec<(Vec<u8>, Vec<u8>)>) {
         if self.echo.is_empty() {
             return;
         }

@@ -149,7 +149,7 @@ fn each_kind_of_refused_claim_has_its_status_problem_type_retry_after_and_metric
         for (lot, expected) in
             [(0, range.map(|bounds| bounds.0)), (u64::MAX, range.map(|bounds| bounds.1))]
         {
-            answer.draw(lot);
+            answer.add_retry_after(lot);
             let fields = answer.headers.iter().filter(|(name, _)| name == "retry-after").count();
             assert_eq!(fields, usize::from(wait.is_some()), "one for each client");
             let found = text(&answer, "retry-after").map(|value| value.parse().unwrap());
@@ -168,7 +168,7 @@ fn each_kind_of_refused_claim_has_its_status_problem_type_retry_after_and_metric
 fn a_huge_retry_delay_saturates_the_retry_after_header() {
     let (mut answer, _) =
         response_to(Verdict::RetryLater { after: Duration::from_micros(u64::MAX) });
-    answer.draw(u64::MAX);
+    answer.add_retry_after(u64::MAX);
     assert_eq!(text(&answer, "retry-after").as_deref(), Some("4294967295"));
 }
 
@@ -303,7 +303,8 @@ fn a_replay_echoes_the_configured_headers_of_the_retry_and_not_of_the_first_requ
     let mut replay = HttpResponse::replay(response, &rule);
     for id in ["second", "third"] {
         let request = [("request-id", id), ("cookie", "1")];
-        replay.repeat(|| request.map(|(name, value)| (name.into(), value.into())).to_vec());
+        replay
+            .add_echo_headers(|| request.map(|(name, value)| (name.into(), value.into())).to_vec());
         assert_eq!(text(&replay, "request-id").as_deref(), Some(id));
         assert_eq!(replay.headers.len(), 3, "{:?}", replay.headers);
     }
@@ -500,7 +501,7 @@ fn no_error_invites_a_sessions_request_to_come_again() {
             .retryable()
             .retry_after(RetryAfter::spread(1, 1));
         let mut response = HttpResponse::problem(&for_a_key, &rule.responses);
-        response.draw(0);
+        response.add_retry_after(0);
 
         assert_eq!(first_header(&response.headers, "x-should-retry"), Some(&b"false"[..]));
         assert_eq!(first_header(&response.headers, "retry-after"), None);

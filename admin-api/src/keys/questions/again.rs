@@ -14,7 +14,7 @@ use latchkey_api::questions::{ASK_AGAIN_MAX, AskAgain, AskedKeys, NotAskedKey};
 use latchkey_core::key::identity::Identity;
 use latchkey_state::{Moment, StoreError};
 
-use super::find::AskedKey;
+use super::find::AskableKey;
 use crate::Admin;
 use crate::auth::Actor;
 use crate::auth::extract::Operator;
@@ -93,7 +93,7 @@ async fn make_due(
     }
 
     let never_asked = "The rule did not say `on_ambiguous: ask` when the request ran.";
-    if let Some(key) = AskedKey::of(admin, identity, &record) {
+    if let Some(key) = AskableKey::of(admin, identity, &record) {
         return Ok(match history::ask_again(admin, key.attempt).await? {
             AskedAgain::Due => NextQuestion::Due,
             AskedAgain::NeverAsked => NextQuestion::Refused(never_asked),

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::Asked;
 use super::decide::{self, Next};
-use super::find::AskedKey;
+use super::find::AskableKey;
 use crate::Admin;
 use crate::questions::answer::{ServiceReply, Statement};
 use crate::questions::history::{self, QUESTION};
@@ -36,7 +36,7 @@ pub(super) async fn about(admin: Arc<Admin>, server: String, identity: Identity)
 /// Sends one question, applies its answer to the key, and adds both to the key's history.
 async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
     let Some(record) = admin.driver.get(identity).await? else { return Ok(None) };
-    let Some(key) = AskedKey::of(admin, identity, &record) else { return Ok(None) };
+    let Some(key) = AskableKey::of(admin, identity, &record) else { return Ok(None) };
     // Reserve the question in the store, so that no other server sends it too.
     let Some(begun) = history::begin(admin, key.attempt, server).await? else { return Ok(None) };
 
@@ -84,7 +84,7 @@ struct Exchange {
 /// `was_done` is whether the service has called the key done before.
 async fn send_question(
     admin: &Arc<Admin>,
-    key: &AskedKey<'_>,
+    key: &AskableKey<'_>,
     id: &str,
     was_done: bool,
 ) -> Exchange {
@@ -110,7 +110,7 @@ async fn send_question(
     Exchange { answer, status, detail: reply.detail, at, next }
 }
 
-async fn look_up(admin: &Arc<Admin>, key: &AskedKey<'_>, lookup: &Lookup, id: &str) -> Exchange {
+async fn look_up(admin: &Arc<Admin>, key: &AskableKey<'_>, lookup: &Lookup, id: &str) -> Exchange {
     let record = key.attempt.record;
     let wanted = Wanted {
         label: &record.subject.label,

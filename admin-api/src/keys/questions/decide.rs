@@ -24,7 +24,7 @@ use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::find::AskedKey;
+use super::find::AskableKey;
 use super::success;
 use crate::Admin;
 use crate::auth::scope::Scope;
@@ -64,7 +64,7 @@ impl Next {
 /// goes into the audit log.
 pub(super) async fn done(
     admin: &Arc<Admin>,
-    key: &AskedKey<'_>,
+    key: &AskableKey<'_>,
     question_id: &str,
     result: Result<DoneResult, InvalidResult>,
 ) -> Next {
@@ -91,7 +91,7 @@ pub(super) async fn done(
 /// may be the refusal of a forged webhook.
 async fn resolve(
     admin: &Arc<Admin>,
-    key: &AskedKey<'_>,
+    key: &AskableKey<'_>,
     question_id: &str,
     result: Result<DoneResult, InvalidResult>,
 ) -> Next {
@@ -126,7 +126,7 @@ async fn resolve(
 /// answer, which was made for the lookup's own credential.
 pub(super) async fn found(
     admin: &Arc<Admin>,
-    key: &AskedKey<'_>,
+    key: &AskableKey<'_>,
     question_id: &str,
     evidence: Evidence,
 ) -> Next {
@@ -159,7 +159,7 @@ pub(super) async fn found(
 /// Lets the next retry run, unless the service has called the key done before.
 pub(super) async fn not_done(
     admin: &Arc<Admin>,
-    key: &AskedKey<'_>,
+    key: &AskableKey<'_>,
     question_id: &str,
     was_done: bool,
 ) -> Next {
@@ -174,7 +174,7 @@ pub(super) async fn not_done(
 
 /// Leaves the key to a person. If the key changes at this moment, the event does nothing, and the
 /// next answer calls this again.
-pub(super) async fn stop_asking(admin: &Admin, key: &AskedKey<'_>) -> Result<(), StoreError> {
+pub(super) async fn stop_asking(admin: &Admin, key: &AskableKey<'_>) -> Result<(), StoreError> {
     let Some(record) = current_record(admin, key).await? else { return Ok(()) };
     let seen = Seen { fence: record.fence, revision: record.revision };
     let event = Event::Operator { seen, event: OperatorEvent::StopAsking };
@@ -186,11 +186,11 @@ pub(super) async fn stop_asking(admin: &Admin, key: &AskedKey<'_>) -> Result<(),
 }
 
 /// The key as it is now, if it still waits for an answer about the same attempt.
-async fn current_record(admin: &Admin, key: &AskedKey<'_>) -> Result<Option<Record>, StoreError> {
+async fn current_record(admin: &Admin, key: &AskableKey<'_>) -> Result<Option<Record>, StoreError> {
     let identity = key.attempt.identity;
     let Some(record) = admin.driver.get(identity).await? else { return Ok(None) };
     let is_same_attempt = record.fence == key.attempt.record.fence;
-    let still_waits = is_same_attempt && AskedKey::of(admin, identity, &record).is_some();
+    let still_waits = is_same_attempt && AskableKey::of(admin, identity, &record).is_some();
     Ok(still_waits.then_some(record))
 }
 
@@ -198,7 +198,7 @@ async fn current_record(admin: &Admin, key: &AskedKey<'_>) -> Result<Option<Reco
 /// the server asks again, and after any other error a person decides.
 async fn follow_answer(
     admin: &Arc<Admin>,
-    key: &AskedKey<'_>,
+    key: &AskableKey<'_>,
     question_id: &str,
     what: &What,
 ) -> Next {
@@ -218,7 +218,7 @@ async fn follow_answer(
 /// answer.
 async fn change_key(
     admin: &Arc<Admin>,
-    key: &AskedKey<'_>,
+    key: &AskableKey<'_>,
     question_id: &str,
     what: &What,
 ) -> ApiResult<Next> {
@@ -252,7 +252,7 @@ async fn change_key(
 /// duplicates.
 async fn too_late(
     admin: &Admin,
-    key: &AskedKey<'_>,
+    key: &AskableKey<'_>,
     what: &What,
 ) -> Result<&'static str, StoreError> {
     let identity = key.attempt.identity;
@@ -274,7 +274,7 @@ async fn too_late(
 
 /// What follows the answer, given the outcome of the change that it has caused. `gap` says why
 /// the search for other keys with the label was incomplete.
-fn next_after(operated: &Operated, gap: Option<Gap>, key: &AskedKey<'_>) -> Next {
+fn next_after(operated: &Operated, gap: Option<Gap>, key: &AskableKey<'_>) -> Next {
     match operated.outcome.or_unknown() {
         OperationOutcome::Resolved => Next::Nothing("The key is resolved.".to_owned()),
         OperationOutcome::Released => {
@@ -327,7 +327,7 @@ fn next_after(operated: &Operated, gap: Option<Gap>, key: &AskedKey<'_>) -> Next
 
 /// The service as an operator, for the audit log. Its name has only the host and port of its URL,
 /// because the rest can contain a secret.
-fn actor(key: &AskedKey<'_>, question_id: &str) -> Actor {
+fn actor(key: &AskableKey<'_>, question_id: &str) -> Actor {
     let name = names::of_service(&host_of(key.url), &key.attempt.record.subject.rule);
     let mut actor = Actor::without_token(&name, "");
     question_id.clone_into(&mut actor.request);

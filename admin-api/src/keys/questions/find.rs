@@ -17,16 +17,17 @@ use crate::questions::history::{self, AskedAttempt};
 use crate::webhooks::Lookup;
 
 /// A key that this server can ask about now. Its history says whether a question is due.
-pub(super) struct AskedKey<'a> {
+pub(super) struct AskableKey<'a> {
     pub(super) attempt: AskedAttempt<'a>,
     pub(super) url: &'a str,
-    /// Set if the key is looked up at `url`, and not asked about.
+    /// Set if `url` is the service's ordinary API, in which the server searches for the request's
+    /// result. Otherwise `url` answers Latchkey's own questions.
     pub(super) lookup: Option<&'a Lookup>,
 }
 
-impl<'a> AskedKey<'a> {
+impl<'a> AskableKey<'a> {
     /// `None` if the key's rule has no address, its outcome is known, or a gateway still waits for
-    /// a late response. Nobody asks about a key that was only observed either.
+    /// a late response. Also `None` if the rule only observed the request, and guarded nothing.
     pub(super) fn of(admin: &'a Admin, identity: Identity, record: &'a Record) -> Option<Self> {
         let rule = admin.settings.webhooks.asked.for_key(&record.subject)?;
         let lookup = rule.lookup.map(|index| &admin.settings.webhooks.lookups[index]);
@@ -58,7 +59,7 @@ pub(super) async fn due_keys(
     while let Some(page) = records.next().await? {
         let mut keys = Vec::new();
         for (identity, record) in &page {
-            keys.extend(AskedKey::of(admin, *identity, record));
+            keys.extend(AskableKey::of(admin, *identity, record));
         }
         if keys.is_empty() {
             continue;
@@ -72,7 +73,7 @@ pub(super) async fn due_keys(
             let Ok(stored) = row else { continue };
             if let Some(due) = stored.unwrap_or_default().due(&key.attempt, now) {
                 let AskedAttempt { identity, unknown, .. } = key.attempt;
-                // A key is overdue if no answer has decided it for 30 minutes.
+                // If no answer has decided the key for too long, tell since when it is asked about.
                 let overdue_since = unknown.is_overdue(now).then_some(unknown.ask_from);
                 let waiting = WaitingKey { identity, due, overdue_since };
                 by_address.entry(key.url.to_owned()).or_default().push(waiting);

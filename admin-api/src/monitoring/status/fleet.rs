@@ -63,13 +63,15 @@ impl Facts {
         let mut paths = BTreeSet::new();
         let mut rules = BTreeSet::new();
         let workers = self.workers.iter();
-        for worker in workers.filter(|it| it.silence().as_secs() <= WORKER_SILENCE_MAX_S) {
+        for worker in workers.filter(|worker| worker.silence().as_secs() <= WORKER_SILENCE_MAX_S) {
             if worker.revision.has_rejected_rules {
                 rejecting.insert(&worker.node);
             }
             if let Some(modes) = &worker.rules {
                 paths.extend(&modes.paused_paths);
-                rules.extend(modes.paused_rules.iter().filter(|it| modes.enforcing.contains(it)));
+                rules.extend(
+                    modes.paused_rules.iter().filter(|rule| modes.enforcing.contains(rule)),
+                );
             }
         }
 

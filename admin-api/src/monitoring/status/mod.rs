@@ -242,7 +242,12 @@ async fn failing_addresses(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Failin
         if let Some(calls) = calls {
             failing.push(FailingAddress {
                 host: host_of(url),
-                is_lookup: admin.settings.webhooks.lookups.iter().any(|it| it.address() == url),
+                is_lookup: admin
+                    .settings
+                    .webhooks
+                    .lookups
+                    .iter()
+                    .any(|lookup| lookup.address() == url),
                 rules,
                 since_s: calls.first_failure_us.unix_s(),
                 failure: calls.failure,

@@ -13,8 +13,8 @@ struct OrderSet<'a> {
 }
 
 impl Config {
-    /// Whether a stored order, which `rule` has found under a previous storage name, belongs to
-    /// another set of orders.
+    /// Whether a stored order, which `rule` has found under the name that earlier settings gave
+    /// it in the store, belongs to another set of orders.
     ///
     /// The order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
     ///
@@ -31,6 +31,7 @@ impl Config {
 
         // The rule named in the order's record may also have stored the order: an Envoy route can
         // select a rule by name, and that rule then needs no path, and need not be the first match.
+        // If no rule has the order's path, the name is the only evidence.
         if let Some((_, named)) = self.rule_named(rule_name.as_bytes())
             && (possible_sets.is_empty()
                 || named.matches.paths.is_empty()
@@ -59,7 +60,8 @@ impl Config {
             }
         }
 
-        // Of rules that differ only in `match.when`, the one that the order names has stored it.
+        // All reached rules have the order's endpoint. Those that also have the same hosts are told
+        // apart by the request itself, as with `match.when`. Of them, the named one has stored it.
         let named =
             reached.iter().copied().find(|rule| rule.name == rule_name && rule.once_per.is_some());
         if let Some(named) = named {
@@ -80,7 +82,8 @@ fn stored_target(request: &str) -> Option<Target<'_>> {
     }
 
     let (method, path) = request.split_once(' ')?;
-    Some(Target::new(vec![method.as_bytes()], b"", path.as_bytes()))
+    let unknown_host = b"";
+    Some(Target::new(vec![method.as_bytes()], unknown_host, path.as_bytes()))
 }
 
 /// Whether `rule` has the method and the path of `target`. False if the target is unknown.

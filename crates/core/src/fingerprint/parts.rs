@@ -111,7 +111,8 @@ impl Framed {
                 is_listed = false;
                 continue;
             }
-            let add_to = |digest: &mut Digest| [name.as_bytes(), value].map(|it| digest.add(it));
+            let add_to =
+                |digest: &mut Digest| [name.as_bytes(), value].map(|bytes| digest.add(bytes));
             if names_caller(name.as_bytes()) || is_of_login(name) || name.starts_with("cookie:") {
                 add_to(&mut credentials);
                 continue;
@@ -138,7 +139,7 @@ impl Framed {
         let mut digests = Vec::with_capacity(DIGESTS);
         digests.extend([start, credentials, listed].map(Digest::value));
         digests.extend(
-            [method, host, path, query, content_type, content_encoding].map(|it| start.of(it)),
+            [method, host, path, query, content_type, content_encoding].map(|part| start.of(part)),
         );
         digests.push(if body.is_empty() && !ignores_body { NO_BODY } else { start.of(body) });
         let headers = headers.into_iter().map(|(name, digest)| (name.to_owned(), digest.value()));

@@ -197,7 +197,7 @@ fn fit_of_field(field: Option<&Field>, choices: &[Choice]) -> Fit {
         Some(Field::Nested(None)) if searched(choices).next().is_none() => false,
         // A test for presence does not read the text.
         Some(Field::Unread(FieldError::NotText))
-            if choices.iter().all(|it| it.text().is_none()) =>
+            if choices.iter().all(|choice| choice.text().is_none()) =>
         {
             choices.contains(&Choice::Present(true))
         }

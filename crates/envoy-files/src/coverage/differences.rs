@@ -102,7 +102,9 @@ pub const DIFFERENCES: &[Difference] = &[
         what: "The access log can name the wrong weighted cluster.",
         concerns: |guarded| {
             let mut all = guarded.settings.iter().filter_map(|node| node.at("weighted_clusters"));
-            guarded.is_detached() && guarded.has("access_log") && all.any(|it| draws_cluster(&it))
+            guarded.is_detached()
+                && guarded.has("access_log")
+                && all.any(|weighted| draws_cluster(&weighted))
         },
     },
     Difference {

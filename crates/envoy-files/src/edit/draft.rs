@@ -154,7 +154,7 @@ impl Draft {
         self.is_compact = is_compact;
         match &mut self.content {
             Content::Scalar(_) => {}
-            Content::List(items) => items.iter_mut().for_each(|it| it.set_compact(is_compact)),
+            Content::List(items) => items.iter_mut().for_each(|item| item.set_compact(is_compact)),
             Content::Map(fields) => {
                 fields.iter_mut().for_each(|(_, it)| it.set_compact(is_compact))
             }

@@ -174,7 +174,9 @@ pub(super) fn remove_internal_header(
         if let Some(wanted) = wanted {
             edits.change(Change::set(ours.path_of("typed_config"), wanted.typed_config()));
             explain(cluster, wanted, edits);
-        } else if let Some(list) = http_options(cluster).and_then(|it| it.get("http_filters")) {
+        } else if let Some(list) =
+            http_options(cluster).and_then(|options| options.get("http_filters"))
+        {
             // Two filters are ours and the `upstream_codec` that must end each list. Envoy needs no
             // codec without other filters, so the whole list goes.
             let is_all_ours = list.list().len() == 2;

@@ -97,7 +97,8 @@ fn is_same(one: &Manager<'_>, other: &Manager<'_>) -> bool {
 
 fn unguarded<'a>(targets: &[Target<'a>], guards: &[Guard<'a>]) -> Vec<Target<'a>> {
     let Some(first) = targets.first() else { return Vec::new() };
-    let guarded = targets.iter().map(|it| it.manager).chain(guards.iter().map(|it| it.manager));
+    let guarded =
+        targets.iter().map(|target| target.manager).chain(guards.iter().map(|guard| guard.manager));
 
     let mut unguarded = Vec::new();
     for manager in &first.gateway.managers {

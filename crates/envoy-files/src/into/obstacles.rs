@@ -231,7 +231,8 @@ pub(super) fn of_chance(reach: &Reach<'_>) -> Vec<Obstacle> {
 
 /// Whether a request that just misses `route` can take a later one with other settings of filters.
 fn has_unlike_alternative(route: &Route<'_>) -> bool {
-    let settings = |of: &Node<'_>| of.get("typed_per_filter_config").map(|it| it.value().clone());
+    let settings =
+        |of: &Node<'_>| of.get("typed_per_filter_config").map(|node| node.value().clone());
     // A pattern may match any path, as an empty prefix does.
     let start = |of: &Node<'_>| {
         let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];

@@ -1,5 +1,8 @@
 //! `envoy-config --for`: writes the planner's decisions into the user's rules: how the filter calls
 //! the upstream, the timeouts, and where the JWT payload is.
+//!
+//! The filter calls the route's cluster itself (`Direct`), or an internal listener that has the
+//! user's routes (`InternalListener`). Or it lets Envoy's router send the request (`Attached`).
 
 use latchkey_core::config::{ClientName, Config, Execute, Rule};
 use serde_json::{Value, json};
@@ -11,7 +14,7 @@ use crate::rules::{is_direct, new_wait_ms};
 /// The settings for one rule.
 pub(super) struct Choice {
     mode: Mode,
-    /// The timeout of its routes, if the rule has to allow that much.
+    /// The timeout of its routes, if the rule's own is shorter and has to be raised.
     timeout_ms: Option<u64>,
     /// Where Envoy keeps the payload of a verified token.
     jwt_payload: Option<String>,
@@ -32,7 +35,7 @@ impl Choice {
     }
 }
 
-/// The name of the token's payload, if the rule reads a claim and all its providers agree.
+/// The name of the token's payload, if the rule reads a claim and no two providers differ in it.
 fn common_payload(plan: &RulePlan<'_>) -> Option<String> {
     let ClientName::JwtClaim { .. } = plan.rule.client.name else { return None };
     let providers = plan.jwt_providers.iter();
@@ -67,11 +70,12 @@ pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> S
 /// Writes `mode` into the rule's JSON, unless the user has written that mode.
 fn write_mode(mode: Mode, rule: &Rule, written: &mut Value) {
     match mode {
+        // The other fields of `execute` are about the filter's own call, so they go.
         Mode::Attached if rule.execute != Execute::Attached => {
             written["execute"] = json!({ "mode": "attached" });
         }
         Mode::Direct if rule.has_default_execute => written["execute"]["direct"] = json!(true),
-        // The filter also calls directly if the rule names no mode.
+        // `is_direct` also holds for a rule that names no mode.
         Mode::InternalListener if is_direct(rule) => {
             if let Some(execute) = written["execute"].as_object_mut() {
                 execute.retain(|field, _| field != "direct");

@@ -152,7 +152,7 @@ impl Clocks {
 // === impl Shard ===
 
 impl Shard {
-    /// Records a reading `now` of the store's clock, and returns by how many µs that clock has
+    /// Records a reading `now` of the store's clock, and returns by how much that clock has
     /// jumped, if it has.
     fn record_reading(&mut self, now: StoreTime, local_now: StoreTime) -> Option<i64> {
         let expected = self.estimate(local_now).now;

@@ -40,7 +40,7 @@ const CHUNK: usize = 500;
 pub struct ListedDuplicate {
     /// The suspected duplicate's name in the store.
     pub name: Name,
-    /// When the suspected duplicate occurred, in µs, as encoded in its storage name.
+    /// When the suspected duplicate occurred, as encoded in its storage name.
     pub at: StoreTime,
     /// The suspected duplicate, unless its stored value is damaged or a newer version wrote it.
     pub duplicate: Option<Duplicate>,

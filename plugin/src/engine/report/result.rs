@@ -178,7 +178,7 @@ impl ExecutionResult {
         let response = match self.response {
             FreshResponse::FromFilter { response, is_body_in_outcome } => {
                 let response = if response.is_problem {
-                    response.about(Some(key_standing), &rule.responses)
+                    response.with_key_standing(Some(key_standing), &rule.responses)
                 } else {
                     response.with_hint(hint)
                 };

@@ -75,7 +75,7 @@ impl Engine {
         let (response, metric) = HttpResponse::verdict(verdict, rule);
         out.push(Command::Count(metric));
         execution.report_waited(metric, response.status, out);
-        execution.answer_client(response.about(key_standing, &rule.responses), out);
+        execution.answer_client(response.with_key_standing(key_standing, &rule.responses), out);
     }
 
     /// Gives the response of execution `id` to its waiting duplicates, once the server has replied
@@ -146,7 +146,7 @@ impl Engine {
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
         let (response, metric) = HttpResponse::verdict(verdict, rule);
-        let response = response.about(execution.key_standing, &rule.responses);
+        let response = response.with_key_standing(execution.key_standing, &rule.responses);
         self.answer_waiters(leader, response, metric, now, out);
     }
 
@@ -206,7 +206,7 @@ impl Execution {
 
         let verdict = Verdict::Completed(outcome.clone());
         let (replay, metric) = HttpResponse::verdict(verdict, rule);
-        Some((replay.about(self.key_standing, &rule.responses), metric))
+        Some((replay.with_key_standing(self.key_standing, &rule.responses), metric))
     }
 
     fn failure_for_waiters(

@@ -36,7 +36,8 @@ impl Running {
     pub(super) fn send_reports(&mut self) {
         let now = self.host.now();
         // A root context that is draining (`owes_done`) or replaced must not let its counts wait.
-        let is_replaced = self.shared.revision.as_ref().is_some_and(|it| it.is_replaced());
+        let is_replaced =
+            self.shared.revision.as_ref().is_some_and(|revision| revision.is_replaced());
         self.shared.results.tick(now, self.owes_done || is_replaced);
         if let Some(body) = self.reports.next_call(&self.shared, now) {
             self.call_server(Pending::Reports, &body, self.shared.config.state.timeout_ms);

@@ -114,7 +114,7 @@ impl Running {
             age::set_age(&mut response.headers, self.host.unix_s());
         }
         // Pick this client's `Retry-After`.
-        response.draw(self.shared.next_jitter());
+        response.add_retry_after(self.shared.next_jitter());
 
         let states = [RequestState::Waiting, RequestState::ResponsePaused];
         self.in_stream_context(stream, &states, |host| {

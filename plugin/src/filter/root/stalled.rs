@@ -84,7 +84,7 @@ impl Running {
 
         let mut response = shared.translate_error(stream, &response).unwrap_or(response);
         // Pick this client's `Retry-After`.
-        response.draw(shared.next_jitter());
+        response.add_retry_after(shared.next_jitter());
         shared.save_content_type(stream, &response);
         access_log::set_outcome(host.as_ref(), response.outcome, None);
         reply::send(host.as_ref(), &mut response);

@@ -60,7 +60,7 @@ impl Shared {
 
         let mut adapted = response.for_recipient(&recipient, self.config.rules.get(rule)?)?;
         // The replay may have become an error, so pick this client's `Retry-After`.
-        adapted.draw(self.next_jitter());
+        adapted.add_retry_after(self.next_jitter());
         Some(adapted)
     }
 

@@ -25,7 +25,7 @@ impl Stream {
         self.count_rejection(response.result());
         // Pick this client's `Retry-After`. Without a valid configuration, there is no jitter.
         let jitter = self.shared.as_ref().map_or(0, |shared| shared.next_jitter());
-        response.draw(jitter);
+        response.add_retry_after(jitter);
 
         // The client needs errors as gRPC-Web, Connect or HTML.
         if let Some(reader) = self.reader

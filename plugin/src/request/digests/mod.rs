@@ -1,10 +1,12 @@
 //! Hashes a request into *fingerprints*, which show the server whether a retry is the same request.
 //!
-//! A key's record may have been stored under older settings, also under another name. So a request
-//! is hashed in each way that it may have been hashed then ([`recipes`]), and its claim lists the
-//! results as *candidates*. Most keys have no record, so the first claim is *brief*: the request is
-//! hashed only as a new record needs it. The hashes stay in memory until the server has replied,
-//! because it can ask for the full claim, or for a changed one ([`detour`]).
+//! A claim asks the server for the right to run a request, and carries its fingerprints. The key's
+//! record may be from older settings of the rule, which hashed other parts ([`recipes`]), or gave
+//! the record another name in the store. So a full claim has one [`Candidate`] for each such way.
+//!
+//! Most keys have no record, so the first claim is *brief*: it has only the hash for a new record.
+//! The hashes stay in memory until the server has replied, because it can ask for the full claim,
+//! or for a changed one ([`detour`]).
 
 mod detour;
 mod old_keys;
@@ -37,11 +39,11 @@ pub struct Digests {
     by_name: Vec<Vec<usize>>,
     /// The request's host in its plain spelling: in lower case, and without a port.
     host: Vec<u8>,
-    /// While the claim is brief: the versions of the rule for each name.
+    /// The versions of the rule for each name, for a later full claim. Empty if the claim is full.
     unhashed: Vec<Vec<Version>>,
-    /// What is needed to hash the request again, besides what goes upstream.
+    /// The headers and the body that the upstream does not get, to hash the request again.
     pub(super) unsent: Unsent,
-    /// The `Cookie` header of a session's request. It is hashed only if the request has to wait.
+    /// The `Cookie` header of a session's request. It is hashed only if the session is busy.
     cookies: Vec<u8>,
 }
 
@@ -73,7 +75,7 @@ impl Digests {
     /// key may be stored: the current name first, and then those from before the rule changed.
     pub(super) fn full(request: &Parts<'_>, names: &[Vec<Version>], rule: &Rule) -> Self {
         let names: Vec<_> = names.iter().map(|name| recipes::configured(name, rule)).collect();
-        Self::new(request, &names, rule)
+        Self::hash(request, &names, rule)
     }
 
     /// As [`Self::full`], but hashes `request` only as a new record needs it.
@@ -84,10 +86,10 @@ impl Digests {
         };
 
         let digest = Digest::new(&recipe, recipe.framed(request), request.authority);
-        Self { unhashed: names, ..Self::of(vec![digest], vec![vec![0]], request) }
+        Self { unhashed: names, ..Self::from_digests(vec![digest], vec![vec![0]], request) }
     }
 
-    fn of(digests: Vec<Digest>, by_name: Vec<Vec<usize>>, request: &Parts<'_>) -> Self {
+    fn from_digests(digests: Vec<Digest>, by_name: Vec<Vec<usize>>, request: &Parts<'_>) -> Self {
         Self {
             digests,
             by_name,
@@ -98,7 +100,7 @@ impl Digests {
         }
     }
 
-    fn new(request: &Parts<'_>, names: &[Vec<Configured<'_>>], rule: &Rule) -> Self {
+    fn hash(request: &Parts<'_>, names: &[Vec<Configured<'_>>], rule: &Rule) -> Self {
         let Recipes { distinct: recipes, mut by_name } = Recipes::new(request, names, rule);
 
         let mut frames = Recipe::frame_all(&recipes, request);
@@ -112,7 +114,7 @@ impl Digests {
             .zip(frames)
             .map(|(recipe, framed)| Digest::new(recipe, framed, request.authority))
             .collect();
-        Self::of(digests, by_name, request)
+        Self::from_digests(digests, by_name, request)
     }
 
     /// Hashes a `request` under `one_at_a_time`, which locks a customer's login session in place of
@@ -130,7 +132,7 @@ impl Digests {
             .zip(&rule.fingerprints)
             .map(|(stricter, configured)| (stricter.as_ref().unwrap_or(configured), owner));
 
-        Self { cookies: lookup.cookies(), ..Self::new(request, &[recipes.collect()], rule) }
+        Self { cookies: lookup.cookies(), ..Self::hash(request, &[recipes.collect()], rule) }
     }
 
     /// Adds the request's cookies to its session, so that the server can tell whether they are

@@ -1,10 +1,10 @@
 //! Lists the stored errors, and lets their requests run again.
 //!
-//! A preview stores nothing. It returns the keys that qualify, and the change checks each of them
+//! A preview stores nothing. It returns the keys that qualify, and a rerun checks each of them
 //! again. [`latchkey_core::transition::stored_error`] says which keys qualify.
 //!
 //! For example, a broken deployment has answered 400, and retries still get that 400 as a replay. A
-//! *rerun* deletes such keys. A *run* is something else: a sudden burst of one error.
+//! *rerun* deletes such keys. The API's field `run` counts a sudden burst of one error.
 
 mod delete;
 mod judge;
@@ -50,7 +50,7 @@ const READ_TIME: Duration = Duration::from_secs(4);
 /// How many labels, such as order numbers, a preview shows as examples.
 const LABELS_MAX: usize = 5;
 
-/// The longest request for a change, in bytes.
+/// The longest request for a rerun, in bytes.
 const RERUN_BYTES_MAX: u32 = 512 << 10;
 
 /// List stored errors
@@ -74,10 +74,10 @@ pub(crate) async fn list(
     let mut errors = Vec::new();
     for group in stored {
         let Some(total) = group.total() else { continue };
-        let none = Replays::empty(&group.namespace, &group.rule, group.status);
-        let replays = match replayed.iter().position(|replays| replays.is_same_group(&none)) {
+        let no_replays = Replays::empty(&group.namespace, &group.rule, group.status);
+        let replays = match replayed.iter().position(|replays| replays.is_same_group(&no_replays)) {
             Some(index) => replayed.swap_remove(index),
-            None => none,
+            None => no_replays,
         };
         errors.push(ListedError {
             error: shown(replays, total.last_at_us, since),
@@ -86,7 +86,7 @@ pub(crate) async fn list(
         });
     }
     // These errors were stored earlier, and retries still get them.
-    for replays in replayed.into_iter().filter(has_replays_or_run) {
+    for replays in replayed.into_iter().filter(has_replays_or_burst) {
         let error = shown(replays, StoreTime(0), since);
         errors.push(ListedError { error, stored: None, hours: Vec::new() });
     }
@@ -103,7 +103,7 @@ pub(crate) async fn recent(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Replay
     let since = recent_since(admin);
 
     let mut errors = Vec::new();
-    for replays in replayed.into_iter().filter(has_replays_or_run) {
+    for replays in replayed.into_iter().filter(has_replays_or_burst) {
         let error = shown(replays, StoreTime(0), since);
         let is_current = error.rerun_at_us.is_none() && error.last_at_us >= since;
         if is_current && scope.has(&error.namespace) {
@@ -126,7 +126,7 @@ fn recent_since(admin: &Admin) -> StoreTime {
     admin.driver.moment().now.minus(RECENT)
 }
 
-const fn has_replays_or_run(replays: &Replays) -> bool {
+const fn has_replays_or_burst(replays: &Replays) -> bool {
     replays.count > 0 || replays.run > 0
 }
 
@@ -140,14 +140,14 @@ const fn rank(error: &ReplayedError) -> Reverse<(u64, u64, u64)> {
 fn shown(replays: Replays, stored_at: StoreTime, recent_since: StoreTime) -> ReplayedError {
     let last_at = replays.last_at_us.max(replays.run_at_us).max(stored_at);
     // A burst is open if it is recent, and no operator has let its keys run again since.
-    let is_run_open = replays.run_at_us > replays.rerun_at_us.max(recent_since);
+    let is_burst_open = replays.run_at_us > replays.rerun_at_us.max(recent_since);
 
     ReplayedError {
         namespace: replays.namespace,
         rule: replays.rule,
         status: replays.status,
         replays: replays.count,
-        run: if is_run_open { replays.run } else { 0 },
+        run: if is_burst_open { replays.run } else { 0 },
         first_at_us: if replays.count == 0 { last_at } else { replays.first_at_us },
         last_at_us: last_at,
         rerun_at_us: (replays.rerun_at_us > last_at).then_some(replays.rerun_at_us),
@@ -181,7 +181,8 @@ pub(crate) async fn preview(
     let mut unread = indexed.identities.as_slice();
     let mut last_read = None;
     while !unread.is_empty() && preview.keys.len() < RERUN_MAX && Instant::now() < deadline {
-        // Gather enough keys to fill the preview, so that they share one search for other keys.
+        // Judge each key by its own record first, until enough are left to fill the preview. One
+        // search then tells for all of them whether another key may pay the same order.
         let mut own = OwnVerdicts::default();
         let mut room = RERUN_MAX - preview.keys.len();
         while !unread.is_empty() && room > 0 && Instant::now() < deadline {

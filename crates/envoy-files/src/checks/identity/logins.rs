@@ -1,5 +1,7 @@
-//! `latchkey check`: whether the call that asks who a client is looks to the service like that
-//! client's request. The call goes straight to the cluster, also while its rule observes.
+//! `latchkey check`: the route settings that a login call skips.
+//!
+//! To name a client, the filter can ask the service who is logged in, with the client's headers.
+//! That call goes straight to the cluster, so it misses what the route does to a request.
 //!
 //! Say that a route removes `x-user-id`, because the service trusts that header. The call would
 //! still have it, so a caller could choose its own name.
@@ -25,6 +27,8 @@ const IN_A_FILTER: &str = "the same change in a `header_mutation` filter before 
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in case.config.rules.iter().filter(|rule| rule.asks_who_calls()) {
+        // Envoy marks the call with `x-envoy-internal`, which a service may trust. The upstream
+        // filter that `--into` writes removes that header.
         let removes_mark = |cluster: &Node<'_>| {
             removes_internal_mark(cluster) || own_upstream_filter(cluster).is_some()
         };

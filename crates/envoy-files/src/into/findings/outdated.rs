@@ -14,8 +14,9 @@ use crate::read::Inner;
 /// routes.
 pub(super) fn outdated(target: &Target<'_>, name: &str) -> Option<String> {
     let Inner::Managers(managers) = target.gateway.inner(name) else { return None };
-    let inner =
-        managers.first().filter(|it| inner::is_generated(&it.listener) && it.restores_context())?;
+    let inner = managers
+        .first()
+        .filter(|manager| inner::is_generated(&manager.listener) && manager.restores_context())?;
 
     let outer = target.manager;
     let field = if target.rds().is_some() { "rds" } else { "route_config" };

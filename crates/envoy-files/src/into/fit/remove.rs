@@ -73,8 +73,9 @@ pub fn remove(
         return Ok(Removed { text: rest.text, resources: rest.resources, reasons });
     }
 
-    let is_ours =
-        |file: &&Document| Path::new(&file.name).parent().is_some_and(|it| it.ends_with(FOLDER));
+    let is_ours = |file: &&Document| {
+        Path::new(&file.name).parent().is_some_and(|folder| folder.ends_with(FOLDER))
+    };
     let of_user = new.files[1..].iter().filter(|file| !has_folder || !is_ours(file));
     reasons.extend(iter::once(new.file()).chain(of_user).filter_map(leftovers));
     if has_folder {

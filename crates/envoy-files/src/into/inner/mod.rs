@@ -93,11 +93,14 @@ impl InternalListener {
 /// Whether Envoy has a generated listener with the target's routes.
 pub(super) fn exists_for(target: &Target<'_>) -> bool {
     let routes = |manager: &Manager<'_>| {
-        ["rds", "route_config"].map(|field| manager.node.get(field).map(|it| it.value().clone()))
+        ["rds", "route_config"]
+            .map(|field| manager.node.get(field).map(|node| node.value().clone()))
     };
     let own = routes(target.manager);
     let mut managers = target.gateway.managers.iter();
-    managers.any(|it| is_generated(&it.listener) && it.restores_context() && routes(it) == own)
+    managers.any(|other| {
+        is_generated(&other.listener) && other.restores_context() && routes(other) == own
+    })
 }
 
 /// An obstacle if routes that we cannot see may read a client's certificate.

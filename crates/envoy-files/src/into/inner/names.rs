@@ -42,7 +42,8 @@ pub(in crate::into) fn short_digest(text: &str) -> String {
 /// What tells a manager's listener and filter chain from all others. Each goes by its name. If that
 /// is missing or repeated, it goes by the connections that it takes.
 fn identity(Manager { listener, chain, .. }: &Manager<'_>) -> String {
-    let text = |field: Option<Node<'_>>| field.map(|it| it.value().to_string()).unwrap_or_default();
+    let text =
+        |field: Option<Node<'_>>| field.map(|node| node.value().to_string()).unwrap_or_default();
     let of_listener = text(listener.get("name").or_else(|| listener.get("address")));
 
     let name = chain.text("name").unwrap_or_default();

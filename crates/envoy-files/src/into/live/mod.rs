@@ -178,7 +178,7 @@ impl Installed {
 
             // An interrupted switch goes on if any of its rules is still to enforce.
             let mut enforcing =
-                new.config()?.rules.into_iter().filter(|it| it.mode == RuleMode::Enforce);
+                new.config()?.rules.into_iter().filter(|rule| rule.mode == RuleMode::Enforce);
             if !switching.is_empty() || enforcing.any(|rule| rules.contains(&rule.name)) {
                 switching.extend(rules.into_iter().filter(|rule| !abandoned.contains(rule)));
             }

@@ -92,7 +92,8 @@ pub(super) fn notes(plans: &[RulePlan<'_>], default: DefaultMode) -> Vec<String>
     }
     notes.dedup();
 
-    let has_chosen = |mode| plans.iter().any(|it| it.rule.has_default_execute && it.mode == mode);
+    let has_chosen =
+        |mode| plans.iter().any(|plan| plan.rule.has_default_execute && plan.mode == mode);
     if let DefaultMode::Direct { why } = default
         && has_chosen(Mode::Direct)
     {

@@ -253,7 +253,8 @@ impl Gateway {
                 return Err(Failure::NotDone(reason.to_owned()));
             }
 
-            let are_read = self.running().all(|file| loaded.iter().any(|it| it.is_revision(file)));
+            let are_read =
+                self.running().all(|file| loaded.iter().any(|filter| filter.is_revision(file)));
             if are_read && now.ended >= before.ended + self.running.len() as u64 {
                 return Ok(());
             }
@@ -285,7 +286,7 @@ impl Gateway {
         }
 
         let paths: Vec<_> =
-            self.running().map(|it| self.path_of(it).display().to_string()).collect();
+            self.running().map(|file| self.path_of(file).display().to_string()).collect();
         format!(
             "Wrote the configuration {hashes} to {}. Copy that to each gateway. One that has not \
              restarted since the last `envoy-config --into` may watch another file.\n",

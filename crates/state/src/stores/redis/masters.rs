@@ -5,6 +5,7 @@
 //! does not compare [epochs](super::sentinels), so it can pick an old master. Its cluster client
 //! retries failed commands by default, and a store must send nothing twice.
 //!
+//! Each entry of the store belongs to one of [`Name::SHARDS`] shards, by its name.
 //! A *group* is the shards that one command can use together: a single shard in a cluster, and
 //! otherwise all of them. A *risk* is a setting of Redis that can lose keys.
 
@@ -27,8 +28,8 @@ use crate::stores::network::{TimeLimit, keep_renewing};
 use crate::stores::risks::{Risks, StoreRisk};
 use crate::{Name, StoreError};
 
-/// The interval and timeout for asking Sentinels. The server leaves an old master within twice this
-/// time.
+/// The interval and timeout for asking Sentinels. The server disconnects from an old master
+/// within twice this time.
 const SENTINEL_INTERVAL: Duration = Duration::from_millis(700);
 
 /// How often the eviction policy is read. Administrators can change it at any time.
@@ -94,8 +95,8 @@ impl Masters {
         try_join_all(self.groups().map(|group| self.master(group))).await.map(drop)
     }
 
-    /// Periodically reconnects the clients for normal and for large requests together, so that both
-    /// always reach the same store.
+    /// The store has one client for normal requests and one for large ones. This reconnects both
+    /// together from time to time, so that they always reach the same Redis.
     pub(super) fn keep_renewing(clients: [&Self; 2]) -> Arc<Risks> {
         let hosts = clients[0].0.settings.hosts.clone();
         let weak = clients.map(|client| Arc::downgrade(&client.0));
@@ -177,14 +178,12 @@ impl Masters {
         });
     }
 
-    /// The group of `shard`: the shards that one command can use together, identified by the first
-    /// of them.
+    /// The group of `shard`, named by its first shard.
     pub(super) fn group(&self, shard: usize) -> usize {
         if self.0.settings.topology == Topology::Cluster { shard } else { 0 }
     }
 
-    /// The groups of shards that one command can use together: one per shard in a cluster, and
-    /// otherwise only one.
+    /// The first shard of each group.
     pub(super) fn groups(&self) -> impl Iterator<Item = usize> {
         (0..Name::SHARDS).filter(|shard| self.group(*shard) == *shard)
     }
@@ -256,8 +255,9 @@ impl Masters {
         Ok(master)
     }
 
-    /// Probes `master` with the write script. Replicas reject the call, and clusters reject it for
-    /// several shards. `hides_nodes` says that `master` has refused to name the cluster's nodes.
+    /// Calls the store's Lua script on `master`, with nothing to write. Replicas reject the call,
+    /// and clusters reject it for several shards.
+    /// `hides_nodes` says that `master` has refused to name the cluster's nodes.
     async fn check_writes(
         &self,
         master: &Connection,

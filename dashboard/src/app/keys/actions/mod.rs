@@ -1,9 +1,9 @@
 //! The dialog that releases keys (lets a retry run), resolves them (records a result), deletes or
 //! keeps them longer.
 //!
-//! It shows what will happen to each key, and sends the version (fence and revision) that was on
-//! the screen: the server skips keys that have changed since. Nothing happens without a reason, or
-//! against a doubt (a safety warning) that you have not ticked.
+//! It shows what will happen to each key, and sends the version of it that was on the screen: the
+//! server skips keys that have changed since. Nothing happens without a reason, or against a doubt
+//! (a safety warning) that you have not ticked.
 //!
 //! On a key's page, the dialog then shows the result. Over the list of keys it closes, and the list
 //! shows the results.
@@ -52,14 +52,14 @@ pub(crate) struct Acting {
     task: RwSignal<Task>,
     /// The keys, each as it was seen.
     keys: RwSignal<Vec<KeySummary>>,
-    /// How many more keys their group has than one selection takes.
+    /// How many keys of a group of stuck keys are left out, because a selection is bounded.
     beyond_selection: RwSignal<usize>,
     busy: RwSignal<bool>,
-    // Your input and its result are here, so that they outlast a session.
+    // Your input and its result are here, so that they survive a new sign-in.
     reason: RwSignal<String>,
     /// Whether to change keys whose request is still running, too.
     force: RwSignal<bool>,
-    /// A release has the keys whose wait had ended by this time, in µs on the store's clock.
+    /// A release leaves out the keys on which the service could still be working at this time.
     waits_ended_by: RwSignal<StoreTime>,
     /// The status and the response that a resolve records.
     supplied: Supplied,
