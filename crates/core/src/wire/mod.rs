@@ -145,7 +145,7 @@ pub enum WireError {
 
 /// The server's result for one operation of a batch, as the filter reads it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "nearly all are the large one: replies")]
+#[allow(clippy::large_enum_variant, reason = "nearly all are replies, which are large on 64 bits")]
 pub enum OperationResult {
     /// The server has processed the operation, with this reply.
     Reply(Reply),

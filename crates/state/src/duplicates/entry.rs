@@ -103,7 +103,7 @@ pub struct Duplicate {
     /// Whether a session's unknown outcome has become known. [`Duplicates::note`] then removes this
     /// entry, instead of storing it.
     ///
-    /// [`Duplicates::note`]: super::duplicates::Duplicates::note
+    /// [`Duplicates::note`]: super::Duplicates::note
     #[serde(skip)]
     pub is_withdrawn: bool,
 }
