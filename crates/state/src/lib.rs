@@ -7,9 +7,8 @@
 //! | [`collections`] | Lists all collections, each with its kind and expiry. | any other module |
 //! | [`stores`] | The contract of a [`Store`], and SQLite, Postgres, Redis and memory. A store keeps versioned values, and decides nothing. | what the bytes mean |
 //! | [`clocks`] | What a server knows of the store's clocks, and when they are distrusted after a jump. | records |
-//! | [`tables`] | The ways to keep side data, which is everything but the records of keys. | records, the driver |
+//! | [`tables`] | The ways to keep side data, which is everything but the records of keys, and its limits for senders without authentication. | records, the driver |
 //! | `formats` | How records and stamps (the store's id and last write time) are stored. | the driver |
-//! | `allowances` | Limits the side data that senders without authentication cause. | the driver |
 //! | `incidents`, [`duplicates`] | What can go wrong with a request, and the list of those that may have run twice. | the driver |
 //! | [`labels`] | Keeps the keys that have had each label, and compares the keys of one label. | the driver |
 //! | [`expiries`] | Queues keys that have expired with an unknown outcome for the audit log. | the driver |
@@ -28,7 +27,6 @@
 // `println!` and `eprintln!` panic when the output is closed or its disk is full. Use `tracing`.
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
-mod allowances;
 pub mod bookkeeping;
 pub mod budgets;
 pub mod clocks;

@@ -21,7 +21,7 @@ use tracing::{error, warn};
 
 use self::entry::time_in_name;
 pub use self::entry::{Check, Duplicate, List, id_of, name_of};
-use crate::allowances::{Allowances, Share};
+use crate::tables::allowances::{Allowances, Share};
 use crate::tables::side_data::SideData;
 use crate::tables::text::Text;
 use crate::tables::write_buffer::WriteBuffer;

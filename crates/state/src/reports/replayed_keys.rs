@@ -11,8 +11,8 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use crate::allowances::{Allowances, Share};
 use crate::statistics::{Note, Who};
+use crate::tables::allowances::{Allowances, Share};
 use crate::tables::buffered::{Buffered, Mergeable};
 use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};

@@ -36,10 +36,10 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::STRANGERS_PLACEHOLDER_REST;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::allowances::{Allowances, Share};
 use crate::incidents::{NO_RULE, RULES_MAX};
 use crate::labels::Labels;
 use crate::stores::KEPT_LONGER;
+use crate::tables::allowances::{Allowances, Share};
 use crate::tables::dropped::Dropped;
 use crate::tables::side_data::SideData;
 use crate::tables::write_buffer::{ItemCount, WriteBuffer};

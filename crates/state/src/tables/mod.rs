@@ -13,6 +13,7 @@
 //! serves all. All three kinds are built on the untyped texts of [`SideData`]. Nothing here knows
 //! the driver or a record.
 
+pub(crate) mod allowances;
 pub(crate) mod buffered;
 pub mod dropped;
 mod encoding;

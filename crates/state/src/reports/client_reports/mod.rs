@@ -13,8 +13,8 @@ use latchkey_core::time::{DAY_S, StoreTime};
 
 pub use history::{Example, HISTORY_DAYS, History, IDLE_DAYS};
 
-use crate::allowances::{Allowances, Share};
 use crate::statistics::{Note, OTHERS, Report, Who};
+use crate::tables::allowances::{Allowances, Share};
 use crate::tables::buffered::Buffered;
 use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};

@@ -18,8 +18,8 @@ pub use blocked::Blocked;
 pub use bursts::{Burst, Bursts};
 pub use clashes::{CLASHES_MAX, Clash};
 
-use crate::allowances::{Allowances, Share};
 use crate::statistics::{Note, Statistic, Who};
+use crate::tables::allowances::{Allowances, Share};
 use crate::tables::buffered::{Buffered, Mergeable as _};
 use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, IncidentKind, StoreError};

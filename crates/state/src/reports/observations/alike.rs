@@ -18,7 +18,7 @@ use latchkey_core::wire::state_v1::Observation;
 
 use super::list::{Listed, statistic};
 use super::tally::Tally;
-use crate::allowances::Share;
+use crate::tables::allowances::Share;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 

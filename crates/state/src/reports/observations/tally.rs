@@ -22,12 +22,12 @@ use latchkey_core::wire::state_v1::Observation;
 use super::limits::{LimitList, OverLimit};
 use super::list::{List, ListName, Listed, statistic};
 use super::orders::{ListedOrder, OrderList};
-use crate::allowances::{Allowances, Share};
 use crate::driver::AddedRuns;
 use crate::duplicates::Duplicate;
 use crate::statistics::{
     Names, Statistic, Statistics, is_not_done_without_error, is_unknown_without_4xx, seconds,
 };
+use crate::tables::allowances::{Allowances, Share};
 use crate::tables::buffered::Buffered;
 
 /// How many leading bytes of an order's identity name it in the list of orders that were paid
