@@ -88,7 +88,11 @@ impl StoreTime {
 
 /// A `duration` in whole microseconds.
 #[must_use]
+#[inline]
 pub const fn micros(duration: Duration) -> u64 {
-    // `Duration::as_micros` needs 128 bits, which are slow in WebAssembly.
-    duration.as_secs().saturating_mul(SECOND_US).saturating_add(duration.subsec_micros() as u64)
+    // `Duration::as_micros` and `saturating_mul` need 128 bits, which are slow in WebAssembly.
+    if duration.as_secs() > u64::MAX / SECOND_US {
+        return u64::MAX;
+    }
+    (duration.as_secs() * SECOND_US).saturating_add(duration.subsec_micros() as u64)
 }
