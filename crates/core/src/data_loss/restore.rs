@@ -3,6 +3,9 @@
 //!
 //! An order's record nests a record for each key that has tried to pay it: its *tries*. A plain key
 //! is its own only try. A *fence* orders a key's attempts, so a higher fence is a later attempt.
+//!
+//! The store's newer record usually stays. But a success in the backup outranks a newer failure, a
+//! later attempt outranks the release of an earlier one, and an order gets the tries of both.
 
 use super::trace::{Trace, did_nothing};
 use crate::record::key_standing::Standing;

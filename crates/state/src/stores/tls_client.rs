@@ -3,6 +3,10 @@
 //! rustls verifies every signature. Its own verifier is made for the web, and refuses certificates
 //! that are usual for databases. This one also accepts what libpq does (Postgres' manual, "SSL
 //! Support").
+//!
+//! Unlike libpq, it refuses X.509 version 1, the curve P-521, ECDSA with SHA-512, and a server's
+//! certificate with `CA:TRUE` that is not itself in the file `ca`. The modes `allow` and `prefer`
+//! of `sslmode` are refused, because an attacker on the network could switch TLS off.
 
 use std::sync::Arc;
 

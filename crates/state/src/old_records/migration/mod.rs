@@ -1,6 +1,11 @@
 //! Converts the data of the first release (`ee00a7c`) to current entries. SQLite and Redis each
 //! read their own layout. The same data always give the same entries, so a migration can be
 //! repeated.
+//!
+//! Keys, tokens, the audit log and statistics stay, and retry budgets start again. If a key is
+//! damaged or a secret is missing, the server changes nothing, and does not start. But if a Redis
+//! also has keys in the current format, the server logs the error and starts without the old
+//! tokens.
 
 #[cfg(feature = "remote")]
 mod redis;

@@ -9,6 +9,9 @@
 //! 3. It refuses a result only if the disk cannot hold it.
 //!
 //! Another program can fill the disk all the same. The [ballast](super::ballast) helps then.
+//!
+//! The store overwrites the bytes of what it deletes. If the disk has no room to do that for an
+//! expired key, its encrypted response stays in the file until new keys reuse that space.
 
 use std::collections::HashMap;
 use std::path::Path;
