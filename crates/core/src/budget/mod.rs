@@ -8,6 +8,9 @@
 //! A *first execution* is a key's first attempt, and a *re-execution* is a retry that reaches the
 //! service. Each re-execution needs one *token*. So retries cannot overload a service that is
 //! failing.
+//!
+//! The first retry after an operator's release needs no token. If the last attempt never reached
+//! the service, its retry counts only against the rule's budget, and not against the client's.
 
 #[cfg(test)]
 mod tests;

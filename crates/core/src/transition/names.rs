@@ -14,6 +14,10 @@
 //! In the code, such a pointer is a *placeholder* (`Stored::Mark`). Other placeholders point to a
 //! key's order, or note that an older version has let the request pass in observe mode. A
 //! *stranger* is a sender without authentication.
+//!
+//! If several clients become one, they share the keys and orders that are stored from then on. If
+//! Bob sends Alice's old key, his request runs, and her retry then gets his response, or 422 if the
+//! requests differ. If Alice retries first, Bob gets 503 until her key expires.
 
 use std::time::Duration;
 

@@ -2,6 +2,10 @@
 //!
 //! In `"declined": [402, { "body:result": "Refused" }]`, `declined` is the *word*, 402 is a status,
 //! and the object is a *condition*.
+//!
+//! A condition on the body without `status` applies to each 2xx except 204 and 205, which have no
+//! body. A condition on headers without `status` matches a 4xx or 5xx only under `succeeded`,
+//! `pending` or `ambiguous`, because any proxy can send an error.
 
 use latchkey_basics::sort::sort;
 use serde_json::Value;

@@ -3,6 +3,10 @@
 //! In *detached* mode, the filter makes its own call, which outlives the client's connection. After
 //! the timeout, it *listens* for a late answer for `listen_ms`. In *attached* mode, Envoy's router
 //! sends the request.
+//!
+//! A call that has timed out keeps its connection, but does not count towards
+//! `limits.executions_max`. If a listening gateway dies, retries get "in progress" until the end of
+//! its `listen_ms`.
 
 use super::Field;
 use crate::bounds::{
