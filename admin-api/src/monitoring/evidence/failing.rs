@@ -1,5 +1,5 @@
-//! The checks by which the status page says that the requests of a rule fail. `docs/status.md` has
-//! one sentence for each. The module `rises` has the checks for requests that may be harmless.
+//! The checks by which the status page says that the requests of a rule fail. `docs/status.md`
+//! lists the urgent ones. The module `rises` has the checks for requests that may be harmless.
 //!
 //! Each check compares failures with successes, both as a [`Series`] of requests over time. It
 //! returns `None` if it finds nothing. A *setback* is any way not to succeed, also a decline or a

@@ -1,5 +1,5 @@
 //! The counts by which the status compares `bad` requests with `good` ones. `docs/status.md` states
-//! each of them, so that operators can predict a page. They keep no state, so all servers agree.
+//! the main ones, so that operators can predict a page. They keep no state, so all servers agree.
 //!
 //! Bad requests are, for example, failures or unguarded ones, and good ones are successes. A
 //! [`Series`] counts them in buckets of ten seconds ([`STEP_S`]).
