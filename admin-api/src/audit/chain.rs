@@ -1,7 +1,7 @@
 //! Appends to the audit log, and extends its hash chain.
 //!
 //! Each append adds a block with the digests of its entries and of the block before, signed with
-//! the gateways' secret. `docs/security.md` has the chain's ten rules.
+//! the gateways' secret. The module `verify` has the chain's ten rules.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Compares the audit log with its chain, by the ten rules in `docs/security.md`.
+//! Compares the audit log with its chain, by the ten rules below.
 //!
 //! The number of an entry or of a block is a time, in µs since the Unix epoch. So this file
 //! compares numbers with the retention and with the times of tokens.
@@ -10,6 +10,29 @@
 //!
 //! A block is *trusted* if its signature is valid, or if we have no secret to check it. The store's
 //! administrator can change any row, so only what a trusted block says counts as proof.
+//!
+//! # The chain's rules
+//!
+//! 1. Whenever a server appends entries, it adds a block. The block has the digests of these
+//!    entries and of the previous block, and is signed with the first secret.
+//! 2. A digest is computed from the entry's stored bytes. So it covers every action and field, also
+//!    those that another version wrote.
+//! 3. An entry is covered only if a block with a valid signature names it. Neither its content, nor
+//!    its age, nor later blocks can make up for that.
+//! 4. Each block has a signed number, which follows from the previous block. The entries of earlier
+//!    blocks never have a higher number.
+//! 5. Before a server deletes expired entries, it signs a note with the time and the last entry
+//!    that it will delete. A verification accepts that note unless its time is in the future by the
+//!    verifier's clock.
+//! 6. Apart from that, entries may be missing only at the beginning of the log, and only if they
+//!    have expired by the verifier's clock and `audit_retention_days`.
+//! 7. While a server has several secrets, it uses the first to sign again what the others have
+//!    signed. It signs nothing else that way.
+//! 8. If a crash, a restore, a wrong clock, an older server or a missing secret can explain a
+//!    difference, the result is *not covered*, until a person accepts it.
+//! 9. Any other difference between the log and its chain is *not intact*, and nobody can accept it.
+//! 10. Only a block's digest that is kept outside the store proves that the end of the log was not
+//!     cut off. That digest must be recent, because blocks expire with their entries.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
