@@ -3,6 +3,10 @@
 //! A payout with the label `invoice-7` is stuck. The API lists one payout for `invoice-7`. It is this
 //! client's, it is younger than the attempt, and its status is `paid`. So the request is done.
 //!
+//! A label can repeat, so a lookup by label needs exactly one record, created while the service may
+//! have worked on the attempt. That time ends with a 500, and otherwise five minutes after the
+//! gateway has stopped waiting. A record with the upstream key may be created at any later time.
+//!
 //! No answer shows the opposite. A request that the API does not list may still wait in a queue.
 
 use std::time::Duration;

@@ -1,6 +1,10 @@
 //! Tells a retry from another request that has the same key.
 //!
 //! The gateway does that too, but only until its key expires. The inbox keeps its keys for longer.
+//!
+//! A digest must leave out what may differ between retries, such as a time. If a service changes
+//! how it makes its digests, retries of earlier requests get 409. A service that deletes keys
+//! itself must also delete the row `latchkey:digest:KEY`.
 
 use std::sync::Arc;
 
