@@ -210,7 +210,8 @@ def apply_refuses_what_is_unsafe(site):
     gateway.apply(rules(ttl_s="long"), code=2)
     secrets = [{"id": "2", "env": "LATCHKEY_SECRET_2"}, {"id": "1", "env": "LATCHKEY_SECRET"}]
     assert "new VM" in gateway.apply({**rules(), "secrets": secrets}, code=2)
-    assert "--into" in gateway.apply(rules(key={"header": "x-key"}), code=2)
+    assert "keys-refused" in gateway.apply(rules(key={"header": "x-key"}), code=1)
+    assert "--into" in gateway.apply(rules(client={"header": "x-client-id"}), code=2)
     assert (gateway.file.read_text(), gateway.rules_file.read_text()) == files
 
     gateway.apply(rules(client={"fixed": "another"}, previous=[{"client": {"fixed": "shop"}}]))
