@@ -110,7 +110,9 @@ async fn a_backup_that_is_mixed_with_a_newer_log_is_not_used() {
         reader.execute_batch("BEGIN")?;
         reader.query_row("SELECT count(*) FROM entries", [], |_| Ok(()))?;
         site.pay(CONTINUES, "in-the-log", 20).await?;
-        site.run("cp backup state.sqlite")?;
+        // `cp` empties the file first, and SQLite deletes the log of a file that it finds empty.
+        site.run("dd if=backup of=state.sqlite bs=64M conv=notrunc")?;
+        site.run("truncate --reference backup state.sqlite")?;
         site.rejects(&paid[..60]).await?;
         site.is_not_ready(WAY_OUT).await?;
         site.paid_once(1).await?;

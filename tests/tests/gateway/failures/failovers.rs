@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use latchkey_harness::redis::{Cluster, RedisServer};
-use latchkey_harness::wait::until_some;
+use latchkey_harness::wait::{until, until_some};
 use latchkey_tests::scenario::pay;
 use latchkey_tests::stage::{Options, Stage, StoreKind};
 use tokio::task::JoinSet;
@@ -178,7 +178,8 @@ async fn postgres_restarts_while_clients_pay_and_loses_nothing() {
     Stage::prove(Options::on(StoreKind::Postgres), async |stage| {
         pay_through(stage, Duration::ZERO, async |stage| {
             stage.store_process().kill();
-            stage.store_process().start_again().await
+            // Postgres does not start while its old sessions end.
+            until("it starts", async || stage.store_process().start_again().await.map(Some)).await
         })
         .await
     })
