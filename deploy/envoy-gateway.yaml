@@ -1,4 +1,4 @@
-# Latchkey in Envoy Gateway. docs/platforms.md explains how to install it.
+# Latchkey in Envoy Gateway. docs/kubernetes.md explains how to install it.
 # This file has both stages. Apply it as a whole only to update Latchkey. To install or remove Latchkey, print
 # one stage at a time with --stage 1 and --stage 2.
 # `latchkey envoy-config --for envoy-gateway --envoy DUMP` reads the names and routes of your Envoy. Without
@@ -399,7 +399,7 @@ spec:
   targetRefs:
   - { group: gateway.networking.k8s.io, kind: HTTPRoute, name: payments } # CHANGE
   # CHANGE: Envoy Gateway 1.7 and 1.8 reject the next line. Delete it only if your Gateway has no
-  # EnvoyExtensionPolicy. If yours has Wasm filters, read docs/platforms.md#your-own-policies first.
+  # EnvoyExtensionPolicy. If yours has Wasm filters, read docs/envoy-gateway.md#your-own-policies first.
   mergeType: StrategicMerge
   wasm:
   - name: latchkey

@@ -1,4 +1,4 @@
-# Latchkey in an Istio ingress gateway. docs/platforms.md explains how to install it.
+# Latchkey in an Istio ingress gateway. docs/kubernetes.md explains how to install it.
 # This file has both stages. Apply it as a whole only to update Latchkey. To install or remove Latchkey, print
 # one stage at a time with --stage 1 and --stage 2.
 # `latchkey envoy-config --for istio-gateway --envoy DUMP` reads the names and routes of your Envoy. Without

@@ -1,4 +1,4 @@
-# Latchkey in the sidecar of a service. docs/platforms.md explains how to install it.
+# Latchkey in the sidecar of a service. docs/kubernetes.md explains how to install it.
 # This file has both stages. Apply it as a whole only to update Latchkey. To install or remove Latchkey, print
 # one stage at a time with --stage 1 and --stage 2.
 # `latchkey envoy-config --for istio-sidecar --envoy DUMP` reads the names and routes of your Envoy. Without

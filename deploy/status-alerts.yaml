@@ -177,7 +177,7 @@ groups:
         The {{ $labels.kind }} {{ $labels.name }} of {{ $labels.job }} runs out. Why: a certificate or token
         has less than 14 days left, or the store less than a tenth of its space. What to do: renew it, or give
         the store more room. Servers need no restart.
-      runbook: docs/server-details.md
+      runbook: docs/install.md
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/server-details.md
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/install.md
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyRunningOut'}" }}{{ end }}

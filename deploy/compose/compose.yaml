@@ -1,4 +1,4 @@
-# Envoy with Latchkey in front of a payment service. docs/server-details.md has the commands to try it.
+# Envoy with Latchkey in front of a payment service. docs/install.md has the commands to try it.
 #
 # To guard your own service, adapt the lines marked CHANGE, then run `docker compose up --detach --build`.
 # Once clients pay, drain Envoy before each restart. The same page says how.
@@ -19,7 +19,7 @@ services:
     environment:
       LATCHKEY_SECRET:
       LATCHKEY_TOKEN:
-      LATCHKEY_API_KEYS: ${LATCHKEY_API_KEYS:?is missing. Add LATCHKEY_API_KEYS=CLIENT:KEY to .env, as docs/server-details.md says}
+      LATCHKEY_API_KEYS: ${LATCHKEY_API_KEYS:?is missing. Add LATCHKEY_API_KEYS=CLIENT:KEY to .env, as docs/install.md says}
       # CHANGE: your rules. docs/filter.md explains each field. Write $$ for a $.
       # Keep them in this variable, because Compose does not notice a change in a mounted file or in `configs`.
       RULES: |
@@ -44,7 +44,7 @@ services:
       interval: 1s
       retries: 60
 
-  latchkey: # It starts when a token for its dashboard exists. docs/server-details.md says how to create one.
+  latchkey: # It starts when a token for its dashboard exists. docs/install.md says how to create one.
     # `docker load` gives the packed image this name.
     image: registry.invalid/latchkey:0.10.0
     pull_policy: never
@@ -54,8 +54,8 @@ services:
       LATCHKEY_STORE: redis://redis:6379
       # After the first start, so that a lost store is not replaced by an empty one:
       # LATCHKEY_STORE_MUST_EXIST: "true"
-      LATCHKEY_SECRET: ${LATCHKEY_SECRET:?is missing. Create it as docs/server-details.md says}
-      LATCHKEY_TOKEN: ${LATCHKEY_TOKEN:?is missing. Create it as docs/server-details.md says}
+      LATCHKEY_SECRET: ${LATCHKEY_SECRET:?is missing. Create it as docs/install.md says}
+      LATCHKEY_TOKEN: ${LATCHKEY_TOKEN:?is missing. Create it as docs/install.md says}
     ports: [ "127.0.0.1:7072:7072" ]
     read_only: true
     restart: unless-stopped

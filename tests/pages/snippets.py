@@ -33,5 +33,5 @@ def inline(page: str, code: str) -> str:
 
 def guide_rule(**fields: object) -> dict[str, object]:
     """The rule that "Go live" recommends, with these fields in place of its own. It enforces."""
-    [rule] = json.loads(snippet("docs/envoy.md", "1. Write a rule", "json"))["rules"]
+    [rule] = json.loads(snippet("docs/go-live.md", "2. Write a rule", "json"))["rules"]
     return {**rule, **fields}

@@ -125,7 +125,7 @@ class ChartGatewayUnderIstio(AtGateway, unittest.TestCase):
         self.addCleanup(self.mesh.configure)
         site.replace_pod()
         self.assert_refused("--stage 2", "VirtualService")
-        self.cluster.apply(manual.snippet("docs/platforms.md", "Let the pod see the servers", "yaml"))
+        self.cluster.apply(manual.snippet("docs/istio.md", "Let the pod see the servers", "yaml"))
         site.wait_for_dump("outbound|7070||latchkey.latchkey")
         site.switch_on()
         self.assertNotIn("proxy-100-continue", site.findings("warning"))

@@ -25,7 +25,7 @@ pub(crate) enum Promise {
     OneOpenCall,
     /// One claim has at most five calls, with one upstream key, and only the last one reaches the service.
     OnlyUnsentCallsRepeat,
-    /// While its gateway listens for a late answer and reaches the servers, no client is told to give up.
+    /// While its gateway listens for a late response and reaches the servers, no client is told to give up.
     SlowPaymentIsAwaited,
     NoAttemptAfterSuccess,
     /// A released key does not run after another key has paid its order.

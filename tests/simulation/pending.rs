@@ -1,5 +1,5 @@
 //! Payments that fail after their 202, as with 3-D Secure. The service then reopens their orders as
-//! `docs/orders.md` says, and its calls can come late or twice.
+//! `docs/shops.md` says, and its calls can come late or twice.
 
 use serde_json::{Value, json};
 

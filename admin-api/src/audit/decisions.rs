@@ -74,7 +74,7 @@ impl Parts for Decisions {
         "Subject",
         "Recorded status",
         "Forced",
-        "Overridden doubts",
+        "Overridden warnings",
         "Kept for days",
         "Address",
         "Request",

@@ -91,7 +91,7 @@ impl<'a> View<'a> {
             && self.address(record).is_none_or(|address| address.lookup.is_some())
     }
 
-    /// Whether the key is stuck, and no gateway listens for a late answer that would decide it.
+    /// Whether the key is stuck, and no gateway listens for a late response that would decide it.
     pub(crate) fn needs_person(&self, record: &Record) -> bool {
         self.is_stuck(record) && record.listening_at(self.moment.now).is_none()
     }

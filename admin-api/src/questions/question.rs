@@ -1,5 +1,5 @@
 //! The JSON body with which the server asks the upstream service whether a request took effect.
-//! `docs/questions.md` describes it for those who answer.
+//! `docs/asking.md` describes it for those who answer.
 
 use latchkey_core::doubt::last_claim;
 use latchkey_core::questions::UnknownOutcome;

@@ -55,7 +55,9 @@ impl Lookup {
     /// # Errors
     /// What is wrong with either.
     pub fn read(path: &Path) -> Result<Self, String> {
-        let invalid = |why: String| format!("{}: {why}. See docs/lookups.md.", path.display());
+        let invalid = |why: String| {
+            format!("{}: {why}. See docs/asking.md#look-up-stuck-keys.", path.display())
+        };
         let text = std::fs::read_to_string(path).map_err(|error| invalid(error.to_string()))?;
         let folder = path.parent().unwrap_or(path);
 

@@ -32,7 +32,7 @@ pub enum DuplicateCause {
     Release,
     /// A retry ran after the service had answered "not done".
     NotDone,
-    /// A retry ran, and its rule is open to strangers and has reached its daily limit of entries. For up to a
+    /// A retry ran, and its rule is open to unauthenticated senders and has reached its daily limit of entries. For up to a
     /// day, the rule's further retries are only in the server's log.
     DailyLimit,
 }

@@ -101,7 +101,7 @@ impl Document {
             Ok(length) if length as u64 > BYTES_MAX => {
                 let reason = format!(
                     "it is larger than {} MiB. Pass only the files or the parts of a dump that \
-                     have the guarded listeners. See docs/limits.md#envoys-files",
+                     have the guarded listeners. See docs/performance.md#envoys-files",
                     BYTES_MAX >> 20
                 );
                 Err(InputError::whole(&name, reason))

@@ -2,7 +2,7 @@
 //! envoy-config` writes a configuration without them.
 //!
 //! The filter's own code reads the filter's configuration. In Envoy's configuration, this crate
-//! only looks for what can break a guarantee. `docs/check.md` explains each finding.
+//! only looks for what can break a guarantee. `latchkey explain` explains each finding.
 //!
 //! The modules form layers. No module imports from a later row, and a test checks that.
 //!

@@ -1,5 +1,5 @@
-//! Each finding of `latchkey check`: its id, severity, reason and general fix. `docs/check.md` has
-//! a section for each.
+//! Each finding of `latchkey check`: its id, severity, reason and general fix. `latchkey explain`
+//! prints them.
 
 use serde::Serialize;
 
@@ -59,13 +59,6 @@ macro_rules! lints {
             #[must_use]
             pub const fn id(self) -> &'static str {
                 match self { $(Self::$lint => $id,)* }
-            }
-
-            /// Its place in the manual. The path works in the repository, and after a packaged
-            /// server's address.
-            #[must_use]
-            pub const fn docs(self) -> &'static str {
-                match self { $(Self::$lint => concat!("docs/check.md#", $id),)* }
             }
 
             /// How serious it is.
@@ -128,14 +121,14 @@ lints! {
          another's order number first, and the real payment is then rejected."
         => "Let your service make order numbers that nobody can guess, such as random UUIDs. If it \
             checks logins itself, also [put the credential into the \
-            fingerprint](identify.md#your-service-checks-logins), so that a stranger gets no \
+            fingerprint](identify.md#your-service-checks-logins), so that another caller gets no \
             replay. You can then ignore this finding. Or name each shopper with `client.jwt_claim` \
             or `client.header`.";
     OrderIsSession = ("order-is-session", Warning):
         "A session can outlast its order, and the next purchase then gets the last one's receipt. \
          It can also be renewed, and the same order is then paid again."
         => "Name the order's own number. If the request has none, use \
-            [`one_at_a_time`](sessions.md).";
+            [`one_at_a_time`](shops.md#carts-in-sessions).";
     SessionGuessable = ("session-guessable", Note):
         "Whoever sends the same request with the same value at the same time gets its response and \
          its cookies."
@@ -144,7 +137,7 @@ lints! {
     SessionAttached = ("session-attached", Warning):
         "A second click cancels the browser's first request. In attached mode nobody then sees its \
          end, so the session stays taken for five minutes."
-        => "Use [a detached mode](modes.md), unless your clients never hang up.";
+        => "Use [a detached mode](envoy-files.md#how-the-filter-calls-your-service), unless your clients never hang up.";
     SessionCookieChanges = ("session-cookie-changes", Warning):
         "Some frameworks encrypt their session's cookie again for each response. After a reload, \
          the next payment then seems to have another session, and runs next to the first one."
@@ -172,18 +165,18 @@ lints! {
     SuccessRunsAgain = ("success-runs-again", Warning):
         "If a response with this status can follow the work, the next attempt does that work \
          again. Many services answer 200 both for a refusal and for an error after the work."
-        => "Name the failure by [a condition](rule-details.md#conditions). Or list only \
+        => "Name the failure by [a condition](rules.md#conditions). Or list only \
             `succeeded`, which leaves other 2xx and 3xx unknown.";
     BareWord = ("bare-word", Note):
         "The word does not say where the value is. If you meant another place, the rule finds no \
          value."
-        => "Write [the part](rule-details.md#parts) with its place. `header:NAME` finds the same \
+        => "Write [the part](rules.md#parts) with its place. `header:NAME` finds the same \
             values as a bare `NAME`.";
     OrdersNeedStorage = ("orders-need-storage", Note):
         "With `once_per`, the default of `ttl_s` is 30 days instead of 24 hours. So the store \
          holds about 30 times as many responses."
         => "Give the store room for 30 days of orders, or set `ttl_s` in the rule. An order that \
-            has expired can be paid again. See [One payment per order](orders.md).";
+            has expired can be paid again. See [One payment per order](shops.md#one-payment-per-order).";
     HostCompared = ("host-compared", Note):
         "A client that retries at another host gets an error instead of its response."
         => "If the hosts are one service, set `fingerprint.host` to `ignore`. Keep the old \
@@ -231,7 +224,7 @@ lints! {
         "Envoy should have the filter, but does not run it, or runs it with older rules. So \
          requests fail, or pass unguarded."
         => "Envoy's log says why. Usually the image could not be downloaded, or a secret's \
-            variable is not set. [Symptoms](platforms.md#symptoms) has the remedies under a \
+            variable is not set. [Symptoms](kubernetes.md#if-requests-fail) has the remedies under a \
             control plane.";
     StateUnreachable = ("state-unreachable", Error):
         "The filter gets no answer from a server, so guarded requests get 503, or pass unguarded \
@@ -261,13 +254,13 @@ lints! {
             `--envoy`.";
     RulesOutdated = ("rules-outdated", Warning):
         "Envoy reads its own copy of the rules, so your latest change has no effect yet."
-        => "Run the command that the finding prints. See [Apply rules](applying.md).";
+        => "Run the command that the finding prints. See [Apply rules](changes.md#apply-the-rules).";
     FieldInherited = ("field-inherited", Note):
         "If you delete `namespace`, `previous_namespace`, `secrets`, `state` or `limits` from \
          your rules, the value in Envoy's file stays in force."
         => "Copy the field into `rules.json`. To drop it, write the value that the finding prints, \
          such as `\"limits\": {}`, and apply the rules. Stored keys depend on [the \
-         namespace](rule-details.md#changes-of-a-rule) and [the secrets](rotating.md).";
+         namespace](changes.md#keep-the-old-keys) and [the secrets](changes.md#rotate-the-secret-and-the-token).";
     RouteNamesNoRule = ("route-names-no-rule", Error):
         "The filter rejects every request on a route that names an unknown rule."
         => "Set the route's `metadata.filter_metadata.latchkey.rule` to the name of a rule, or to \
@@ -408,11 +401,11 @@ lints! {
          new backend or a traffic policy. Your service may then have done the work, but the \
          outcome is unknown and the key is stuck."
         => "Execute through an internal listener, whose requests survive that. Under Envoy Gateway \
-            and Istio, follow [Change the mode](platforms.md#change-the-mode).";
+            and Istio, follow [Change the mode](kubernetes.md#change-the-mode).";
     ClusterFromCds = ("cluster-from-cds", Note):
         "Envoy ends the filter's calls when CDS replaces one of Latchkey's own clusters. For the \
          internal listener's cluster, each running request then leaves a stuck key."
-        => "Keep these clusters [in the bootstrap](control-plane.md).";
+        => "Keep these clusters [in the bootstrap](envoy-files.md#your-own-control-plane).";
     ClusterSkipsFilters = ("cluster-skips-filters", Error):
         "A detached attempt goes through the internal listener. It skips filters that only the \
          outer listener has."
@@ -482,7 +475,7 @@ lints! {
         => "Give the newer source a `client.realm`. If that one has stored keys, keep its old \
             `client` in `previous`. If a name always means the same client, give each filter chain \
             the same `metadata.filter_metadata.latchkey.clients`, such as `shared`. In Istio, see \
-            [Who your clients are](platforms.md#who-your-clients-are).";
+            [Who your clients are](istio.md#who-your-clients-are).";
     ClientsMayCollide = ("clients-may-collide", Note):
         "Two clients with the same name may get each other's responses, or 503. A new realm or \
          namespace does not separate them while the rule also has its previous one. And if two \
@@ -647,7 +640,7 @@ lints! {
          clients waiting."
         => "Set the route's `timeout` above the time of your slowest request.";
     ListeningCutShort = ("listening-cut-short", Note):
-        "After a timeout, the gateway listens for a late answer. Envoy would end that call early, \
+        "After a timeout, the gateway listens for a late response. Envoy would end that call early, \
          so the outcome would stay unknown."
         => "Set this timeout to `0s`, or lower `execute.listen_ms`.";
     ListeningFillsCluster = ("listening-fills-cluster", Warning):
@@ -756,11 +749,11 @@ lints! {
     UnguardedNow = ("unguarded-now", Error):
         "Requests without a rule pass unguarded, also retries of finished requests."
         => "Keep a rule for these requests. If you want to stop guarding them, follow [Remove \
-         Latchkey](removing.md).";
+         Latchkey](upgrading.md#remove-latchkey).";
     OrdersReopened = ("orders-reopened", Error):
         "The gateway no longer finds these orders, so a new key pays a paid order again."
         => "Keep the old values in `previous` or `previous_namespace`. The finding prints the \
-            entry. See [Changes to orders](rule-details.md#changes-to-orders).";
+            entry. See [Changes to orders](changes.md#changes-to-orders).";
     OrdersUnguarded = ("orders-unguarded", Warning):
         "Stored keys do not run again. But without `once_per`, a new key pays an order that is \
          already paid or still running."
@@ -781,7 +774,7 @@ lints! {
     PreviousRemoved = ("previous-removed", Warning):
         "This is only safe after the retention has passed since a gateway or client last used the \
          earlier value."
-        => "Keep the entry until `ttl_s` has passed, or `held_ttl_s` if you still have held keys \
+        => "Keep the entry until `ttl_s` has passed, or `held_ttl_s` if you still have stuck keys \
             from that time.";
     PathsRespelled = ("paths-respelled", Note):
         "The change turns `normalize_path` or `merge_slashes` on or off. A client that sends \
@@ -813,7 +806,7 @@ lints! {
     EnforcedNow = ("enforced-now", Note):
         "A retry can still run if its observed request has not finished, or if it reaches a \
          gateway that still observes."
-        => "Switch with [`latchkey apply`](applying.md#begin-to-enforce), which waits for both. \
+        => "Switch with [`latchkey apply`](observe.md#switch-to-enforce), which waits for both. \
             Otherwise switch all gateways soon after each other.";
     ValueUnreadable = ("value-unreadable", Warning):
         "The check needs this value, and cannot read it. It can miss a mistake, such as a timeout \

@@ -78,12 +78,11 @@ pub fn human(findings: &Findings) -> String {
         };
 
         let keys = keys.as_ref().map(|keys| format!("  keys: {keys}\n")).unwrap_or_default();
-        let docs = lint.docs();
         let label = if fix.is_some() { "fix" } else { "instead" };
         let _infallible = writeln!(
             text,
             "{severity}[{id}]: {what}\n  at: {place}\n{when}{keys}  why: {why}\n  {label}: \
-             {instead}\n  docs: {docs}\n"
+             {instead}\n  docs: latchkey explain {id}\n"
         );
     }
 
@@ -161,7 +160,7 @@ pub fn json(findings: &Findings) -> String {
             why: lint.why(),
             instead,
             fix: fix.as_ref(),
-            docs: lint.docs(),
+            docs: "docs/envoy-files.md#check-a-configuration",
         }
     });
     pretty(&FindingsJson {

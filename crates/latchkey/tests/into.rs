@@ -389,7 +389,7 @@ fn a_session_needs_no_client_and_has_no_finding() {
     let folder = Folder::new();
     let add = "--into envoy.yaml --path /checkout --one-at-a-time cookie:id --write";
     let notes = folder.succeed(add).stderr;
-    assert!(!notes.contains("docs/check.md") && !notes.contains("--once-per"), "{notes}");
+    assert!(!notes.contains("latchkey explain") && !notes.contains("--once-per"), "{notes}");
     let text = folder.rules();
     assert!(text.contains(r#""one_at_a_time": "cookie:id""#) && !text.contains(r#""client""#));
     assert!(folder.succeed(add).stderr.contains("up to date"));

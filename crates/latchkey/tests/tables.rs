@@ -1,4 +1,4 @@
-//! The manual's tables of endpoints and alerts say what the code says.
+//! The manual's table of alerts says what the code says.
 
 #[path = "../../../tests/src/manual/generated.rs"]
 mod generated;
@@ -13,19 +13,6 @@ fn code(text: &str) -> String {
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
-}
-
-#[test]
-fn the_manual_has_every_endpoint() {
-    let api: Value = serde_json::from_str(include_str!("../../../docs/openapi.json")).unwrap();
-    let mut rows = Vec::new();
-    for (path, methods) in api["paths"].as_object().unwrap() {
-        for (method, it) in methods.as_object().unwrap() {
-            let call = format!("`{} {}`", method.to_uppercase(), path.replace("/api/v1", ""));
-            rows.push([call, format!("{}.", text(&it["summary"]))]);
-        }
-    }
-    assert_table("api.md", "openapi.json", ["endpoint", "what it does"], rows);
 }
 
 #[test]

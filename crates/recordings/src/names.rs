@@ -19,7 +19,7 @@ use crate::parts::{COMPARED_PARTS_MAX, is_standard_header};
 use crate::response_kind::ResponseKind;
 use crate::secrets::{Typed, is_credential, is_secret_part, printable};
 
-/// `docs/recording.md` asks users to pay three times: a declined card, a good card, and the same
+/// `docs/recipes.md` asks users to pay three times: a declined card, a good card, and the same
 /// purchase again. Many more requests on a path are not all payments.
 const PAYMENTS_MAX: usize = 5;
 /// A number that has more values is an id, and no step of a checkout.

@@ -282,7 +282,7 @@ fn row(app: App, query: &AuditQuery, act: &Act) -> AnyView {
     let entry = &act.entry;
     let force = entry.force.then(|| view! { " "<span class="badge warn">"forced"</span> });
     let despite = (!entry.despite.is_empty())
-        .then(|| view! { " "<span class="badge warn">"despite a doubt"</span> });
+        .then(|| view! { " "<span class="badge warn">"despite a warning"</span> });
 
     view! {
         <tr data-number=entry.number>

@@ -117,7 +117,7 @@ pub fn result(result: &Operated) -> (&'static str, Tone) {
     if result.doubts.is_empty() {
         outcome(result.outcome)
     } else {
-        ("Skipped: in doubt", Tone::Warn)
+        ("Skipped: has a warning", Tone::Warn)
     }
 }
 

@@ -393,5 +393,4 @@ async fn retry_conflicts<T, F: Future<Output = sqlx::Result<T>>>(
 /// The examples in the documentation.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/services.md")]
-#[doc = include_str!("../../../docs/service-details.md")]
 struct Page;

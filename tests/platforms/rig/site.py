@@ -14,7 +14,7 @@ sys.path.append(str(REPOSITORY / "tests/pages"))
 
 from snippets import snippet, snippets
 
-RULES = json.loads(snippet("docs/platforms.md", "Without a running Envoy", "json"))
+RULES = json.loads(snippet("docs/kubernetes.md", "Without a running Envoy", "json"))
 COPY_SECRETS = {
     "envoy-gateway.md": snippet("docs/envoy-gateway.md", "3. Copy the secrets", "sh"),
     "istio.md": snippet("docs/istio.md", "3. Copy the secrets", "sh"),

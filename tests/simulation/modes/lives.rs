@@ -23,7 +23,7 @@ enum Effect {
     Paid,
 }
 
-/// The service's answers to one key, and what `docs/order-details.md` says that they mean.
+/// The service's answers to one key, and what `docs/shops.md` says that they mean.
 const TRIES: [(&[&str], Effect); 24] = [
     (&["200 Paid"], Paid),
     (&["200 Redirect"], Pending),

@@ -67,6 +67,23 @@ impl Page {
         let clip = json!({
             "x": 0, "y": 0, "width": size["width"], "height": size["height"], "scale": 1,
         });
+        self.capture(&clip, path).await
+    }
+
+    /// The same for the one element that `selector` finds.
+    ///
+    /// # Errors
+    /// Also when the page has no such element.
+    pub async fn screenshot_of(&self, selector: &str, path: &Path) -> anyhow::Result<()> {
+        let clip = format!(
+            "(({{x, y, width, height}}) => ({{x: x + scrollX, y: y + scrollY, width, height, scale: 1}}))\
+             (document.querySelector({}).getBoundingClientRect())",
+            json!(selector)
+        );
+        self.capture(&self.evaluate(&clip).await?, path).await
+    }
+
+    async fn capture(&self, clip: &serde_json::Value, path: &Path) -> anyhow::Result<()> {
         let params = json!({ "format": "png", "captureBeyondViewport": true, "clip": clip });
         let taken = self.session.call("Page.captureScreenshot", params).await?;
         let data = taken["data"].as_str().context("no picture")?;

@@ -8,9 +8,9 @@ use latchkey_tests::tools::{fetched, fetched_or_skip};
 
 use crate::site::{Paid, REJECTS, SQLITE, Site, on, with_postgres};
 
-const SERVER: &str = include_str!("../../../docs/server.md");
+const GO_LIVE: &str = include_str!("../../../docs/go-live.md");
 const BACKUPS: &str = include_str!("../../../docs/backups.md");
-const DATA: &str = include_str!("../../../docs/data.md");
+const PERFORMANCE: &str = include_str!("../../../docs/performance.md");
 
 /// The commands between `heading` and the next heading, without the output that the page shows.
 fn commands(page: &str, heading: &str) -> anyhow::Result<String> {
@@ -57,7 +57,7 @@ async fn recovers(site: &Site<'_>, paid: &[Paid], empty: impl AsyncFnOnce()) -> 
     );
     site.keeps(paid).await?;
     site.shows("store_loss_open", 0).await?;
-    let size = follow(site, "", DATA, "How large")?;
+    let size = follow(site, "", PERFORMANCE, "What the store needs")?;
     ensure!(size.lines().any(|it| it.split_whitespace().take(2).eq(["keys", "20"])), "{size}");
     ensure!(site.twice().await?.is_empty());
     Ok(())
@@ -65,8 +65,7 @@ async fn recovers(site: &Site<'_>, paid: &[Paid], empty: impl AsyncFnOnce()) -> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_command_works_as_it_stands() {
-    let Some(redis_cli) = fetched_or_skip("redis-cli", "the commands of docs/store-details.md")
-    else {
+    let Some(redis_cli) = fetched_or_skip("redis-cli", "the commands of docs/stores.md") else {
         return;
     };
     let valkey = RedisServer::start_program(&fetched(&["valkey"]).unwrap(), &[]).await;
@@ -84,7 +83,7 @@ async fn every_command_works_as_it_stands() {
             moves(site, &mut url, &redis.url("")).await?;
             let client =
                 format!("redis-cli() {{ '{}' -p {} \"$@\"; }}", redis_cli.display(), redis.port);
-            run(site, &client, &snippet("docs/store-details.md", "Redis and Valkey", "sh")?)?;
+            run(site, &client, &snippet("docs/stores.md", "Redis and Valkey", "sh")?)?;
             redis.kill();
             redis.restart().await;
             site.stage.server.end().await?;
@@ -95,10 +94,10 @@ async fn every_command_works_as_it_stands() {
 
         // The harness uses the default database. The page's own test uses the one of the recipe.
         let client = with_postgres(&postgres) + r#"psql() { command psql "${@/ON DATABASE latchkey/ON DATABASE postgres}" -d postgres; }"#;
-        follow(site, &client, SERVER, "2. Create a database")?;
+        follow(site, &client, GO_LIVE, "Create a database")?;
         moves(site, &mut url, &postgres.url("latchkey", "sslmode=disable")).await?;
         postgres.run("REASSIGN OWNED BY latchkey TO postgres").await;
-        run(site, &client, &snippet("docs/store-details.md", "Tables of another owner", "sh")?)?;
+        run(site, &client, &snippet("docs/stores.md", "Tables of another owner", "sh")?)?;
         recovers(site, &paid, async || drop(postgres.run("TRUNCATE latchkey.entries").await))
             .await?;
         Ok(())

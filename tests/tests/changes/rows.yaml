@@ -1,4 +1,4 @@
-# Each group is a line of the table in docs/rule-details.md. rows.rs explains the fields, and version.rs has the usual rule.
+# Each group is a line of the table in docs/changes.md. rows.rs explains the fields, and version.rs has the usual rule.
 
 - change: A rule's `name`, or which rule matches, with the same `client`, `key` and `fingerprint`
   keys: kept
@@ -43,7 +43,7 @@
     on_ambiguous to reexecute: { new: *reexecute, check: [keys-keep-old-terms, protection-dropped] }
     on_ambiguous to hold: { old: *reexecute }
 
-- change: Secrets or `fingerprint`, [in steps](rule-details.md#rotating-secrets-and-fingerprints). `key.header`, with the old one in `key.also`.
+- change: Secrets or `fingerprint`, [in steps](changes.md#change-a-fingerprint). `key.header`, with the old one in `key.also`.
   keys: kept
   rows:
     secret added: { new: &added { file: { secrets: [&one { id: "1", env: LATCHKEY_SECRET }, &two { id: "2", env: SECRET_2 }] } } }
@@ -220,7 +220,7 @@
 - change: "`client.header` to one that is never set, or `namespace` to one that the token does not allow"
   keys: rejected
   check: [keys-forgotten]
-  advice: Change authentication or [the token](server-details.md#the-token) first. The fix alone does not help.
+  advice: Change authentication or [the token](install.md#the-token) first. The fix alone does not help.
   rows:
     client never set: { new: { client: { header: x-never } }, error: client-unknown }
     namespace without a token: { both: { file: { state: { token_env: DEMO_TOKEN } } }, new: { file: { namespace: prod, state: { timeout_ms: 100 } } }, error: state-unavailable }

@@ -24,5 +24,5 @@ fn row(group: &Group) -> [String; 4] {
 #[test]
 fn the_manual_has_the_table_of_the_rows() {
     let head = ["you change", "stored keys", "the check says", "what to do"];
-    assert_table("rule-details.md", "rows.yaml", head, groups().iter().map(row));
+    assert_table("changes.md", "rows.yaml", head, groups().iter().map(row));
 }

@@ -13,7 +13,7 @@ use super::looks::is_readable;
 use super::stand::{Seat, Visit, held_once, prove_with, with_labels};
 
 const TICK_BOX: &str = "dialog[open] input[name=despite]";
-const NEW_DOUBT: &str = "Nothing was changed, because there is a new doubt.";
+const NEW_DOUBT: &str = "Nothing was changed, because there is a new warning.";
 
 /// The customer gives up on the held key of `order`, and pays with the key `other_key`.
 async fn pay_again(
@@ -80,7 +80,7 @@ async fn an_order_that_was_paid_with_another_key_is_only_released_with_a_tick() 
         check_status(&act.send(&held_once("payments", "order-1001")).await?, 201)?;
 
         anna.follow("Audit log").await?;
-        anna.sees_named("#audit .badge", "despite a doubt").await?;
+        anna.sees_named("#audit .badge", "despite a warning").await?;
         ensure!(anna.text("#audit .doubts").await?.contains("has succeeded with another key"));
         is_readable(&anna, "audit-doubt").await
     })
@@ -189,7 +189,7 @@ async fn a_selection_leaves_the_keys_in_doubt_and_lists_them_first() {
         anna.sees("dialog[open] .preview").await?;
         ensure!(anna.count(TICK_BOX).await? == 0);
         anna.submit("none is in the ledger", "Release up to 3 keys").await?;
-        anna.sees_named("#result [role=status]", "2 released, 1 skipped: in doubt.").await?;
+        anna.sees_named("#result [role=status]", "2 released, 1 skipped: has a warning.").await?;
         let first = anna.text("#result .outcome").await?;
         ensure!(first.contains("order-1002 has succeeded with another key"), "{first}");
         is_readable(&anna, "in-flight-doubt-results").await?;

@@ -16,7 +16,7 @@ use super::traffic::fill_day;
 
 const WIDTH: u32 = 1_280;
 
-/// The least height, so the two pictures that the README shows side by side are equally tall.
+/// The least height of a page's picture.
 const HEIGHT: u32 = 1_000;
 
 /// What the service does with a request.
@@ -57,19 +57,15 @@ async fn the_docs_show_a_day_of_traffic() {
         })
         .await?;
 
-        seat.reload().await?;
-        seat.lists(KEYS.len()).await?;
-        seat.sees_text("#stuck-groups", "POST /payments/{id}/capture, 500").await?;
-        take(&seat, "in-flight").await?;
-
         let identity = visit.identity(act, &seat.token, STUCK).await?;
         seat.goto(&format!("{}/keys/{identity}", visit.url)).await?;
         seat.sees("button[data-act=resolve]").await?;
-        take(&seat, "key").await?;
+        take(&seat, "key", None).await?;
 
         seat.goto(&format!("{}/?minutes=1440", visit.url)).await?;
         seat.sees("#outcomes .drawing > svg").await?;
-        take(&seat, "overview").await
+        take(&seat, "overview", None).await?;
+        take(&seat, "outcomes", Some("#outcomes")).await
     })
     .await;
 }
@@ -108,8 +104,8 @@ async fn send(
     Ok(())
 }
 
-/// Takes a picture of the page in each colour scheme.
-async fn take(seat: &Seat, name: &str) -> anyhow::Result<()> {
+/// Takes a picture of the page, or of one `element`, in each colour scheme.
+async fn take(seat: &Seat, name: &str, element: Option<&str>) -> anyhow::Result<()> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/images");
     seat.size(WIDTH, HEIGHT).await?;
     seat.is_live().await?;
@@ -121,7 +117,11 @@ async fn take(seat: &Seat, name: &str) -> anyhow::Result<()> {
         seat.prefers(scheme).await?;
         let drawn = "new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
         seat.evaluate(drawn).await?;
-        seat.screenshot(&folder.join(format!("{name}-{}.png", scheme.name()))).await?;
+        let file = folder.join(format!("{name}-{}.png", scheme.name()));
+        match element {
+            Some(selector) => seat.screenshot_of(selector, &file).await?,
+            None => seat.screenshot(&file).await?,
+        }
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ latchkey token revoke "$(python3 -c 'import json; print(json.load(open("report.j
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_decides_keys_in_a_terminal() {
-    let release = snippet("docs/doubts.md", "Decide many keys", "sh").unwrap();
+    let release = snippet("docs/stuck-keys.md", "Decide many keys", "sh").unwrap();
     let lines = format!("{DECISIONS}{release}");
     play(
         |_| Ok(()),

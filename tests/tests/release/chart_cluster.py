@@ -160,7 +160,7 @@ def check(version):
     wait("the autoscaler's 3 pods", lambda: len(get("pods")["items"]) == 3)
     passed("installs all options, and the autoscaler gets 3 restricted pods")
 
-    restore = guide.snippet("docs/platforms.md", "Backups with the chart", "sh")
+    restore = guide.snippet("docs/kubernetes.md", "Backups with the chart", "sh")
     run("env", "BACKUP=/backups/monday.sqlite", "bash", "-ec", restore.replace("--namespace latchkey", f"--namespace {namespace}"))
     expected = get("cronjob/latchkey-backup")["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     expected["containers"][0]["args"] = ["store", "restore", "/backups/monday.sqlite"]
@@ -261,7 +261,7 @@ def check_gateway():
         pod = apply()
         assert pod != before, f"a change of {file} does not reach the pods"
 
-    give_servers = guide.commands("rotating.md", "patch secret", without="  kubectl -n latchkey rollout")
+    give_servers = guide.commands("changes.md", "patch secret", without="  kubectl -n latchkey rollout")
     run("bash", "-e", "-c", f"{give_servers}\ngive_servers 'new old' 1234")
     assert secret("latchkey", "--namespace=latchkey") == {**servers, "secret": "new old", "token": "1234"}
 

@@ -1,4 +1,4 @@
-//! A user follows "Docker Compose" in `docs/server-details.md`.
+//! A user follows "Docker Compose" in `docs/install.md`.
 //!
 //! Their commands run as they are, in a network of their own. `docker.py` stands in for a container
 //! engine, which test machines do not have.
@@ -21,7 +21,7 @@ fn the_commands_for_compose_lead_to_a_replay() -> anyhow::Result<()> {
     if !can_run(&[&ALONE[..], &["true"]].concat(), "the commands for Compose") {
         return Ok(());
     }
-    let blocks = manual::snippets("docs/server-details.md", "Docker Compose", "sh")?;
+    let blocks = manual::snippets("docs/install.md", "Docker Compose", "sh")?;
     let commands = for_this_machine(&blocks.concat());
     let public = "curl -i http://localhost:10000/payments -H x-api-key:acme-demo-key -d amount=1";
     let commands = format!("{commands}\n{public}\necho\npython3 {} compose", exposure::SCRIPT);

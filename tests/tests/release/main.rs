@@ -92,11 +92,11 @@ fn files_for_users_name_this_version() {
         include_str!("../../../deploy/compose/compose.yaml"),
         include_str!("../../../deploy/helm/latchkey/Chart.yaml"),
         include_str!("../../../deploy/kubernetes/gateway.yaml"),
-        include_str!("../../../docs/server-details.md"),
+        include_str!("../../../docs/install.md"),
         include_str!("../../../docs/envoy-gateway.md"),
         include_str!("../../../docs/istio.md"),
         include_str!("../../../docs/upgrading.md"),
-        include_str!("../../../docs/platforms.md"),
+        include_str!("../../../docs/kubernetes.md"),
     ];
     let names_one = |line: &&str| {
         let start = ["version: ", "appVersion: "].iter().any(|it| line.starts_with(it));

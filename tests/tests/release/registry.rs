@@ -62,7 +62,7 @@ fn the_manuals_commands_push_both_images_with_their_version() -> anyhow::Result<
         return Ok(());
     };
     let registry = tempfile::tempdir()?;
-    let commands = for_this_machine(&snippet("docs/server-details.md", "Images", "sh")?);
+    let commands = for_this_machine(&snippet("docs/install.md", "Images", "sh")?);
     let commands = commands.replace("docker://", "oci:").replace("target/dist/", "");
 
     // A downloaded skopeo has no file with a policy for signatures, and our images have none.

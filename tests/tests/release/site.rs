@@ -50,18 +50,18 @@ async fn search_finds_the_right_page() -> Result<()> {
     let site = Site::open().await?;
     let page = &site.page;
     for (word, wanted) in [
-        ("uninstall", "removing.html"),
+        ("uninstall", "upgrading.html"),
         ("troubleshoot", "troubleshooting.html"),
         ("JWT", "identify.html"),
-        ("timeout", "timeouts.html"),
+        ("timeout", "rules.html"),
         ("prefix_rewrite", "envoy-files.html"),
         ("reconcile", "settling.html"),
         ("deduplicate", "events.html"),
         ("four-eyes", "access.html"),
-        ("high availability", "server.html"),
-        ("mTLS", "server-details.html"),
-        ("GDPR", "data.html"),
-        ("erase", "data.html"),
+        ("high availability", "go-live.html"),
+        ("mTLS", "install.html"),
+        ("GDPR", "security.html"),
+        ("erase", "security.html"),
     ] {
         page.goto(&site.docs).await?;
         page.click("#mdbook-search-toggle").await?;

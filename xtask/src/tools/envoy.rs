@@ -13,7 +13,7 @@ const LINE: &str = "1.40.";
 const VERSION: &str = "1.40.0";
 
 /// Its table has a row for each version that `LATCHKEY_ENVOY` may name.
-const PLATFORMS: &str = include_str!("../../../docs/platforms.md");
+const PLATFORMS: &str = include_str!("../../../docs/kubernetes.md");
 
 /// The hashes of each version. The file also says why this is not a package of Envoy's makers.
 const PINS: &str = include_str!("../../../crates/latchkey/src/up/envoy.pip.txt");
@@ -25,7 +25,7 @@ pub(crate) fn envoy() -> Outcome<PathBuf> {
         return match version_of(&chosen) {
             Some(version) if version.rsplit_once('.').is_some_and(is_listed) => Ok(chosen),
             other => Err(fail!(
-                "LATCHKEY_ENVOY={} is {}, which docs/platforms.md does not list. Name another, \
+                "LATCHKEY_ENVOY={} is {}, which docs/kubernetes.md does not list. Name another, \
                  or unset the variable to download one",
                 chosen.display(),
                 other.as_deref().unwrap_or("no Envoy for this machine")

@@ -170,7 +170,7 @@ pub(crate) async fn bulk_resolve(
 fn grounds_of(keys: &[Selected], despite: Vec<DoubtKind>) -> ApiResult<Grounds> {
     if despite.iter().any(|kind| *kind != DoubtKind::StillWorking) {
         let why = "despite: only `still_working` can be overridden for several keys. Change each \
-                   key with another doubt on its own.";
+                   key with another warning on its own.";
         return Err(ApiError::unprocessable(why));
     }
 

@@ -31,8 +31,8 @@ pub(super) const REPLACED: &str = "Nothing was changed yet. A different proposal
 
 /// For a release while a gateway still waits for the response to a request that has timed out.
 pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the service, which \
-    may still be working on the earlier request. If its late answer comes before that retry, the \
-    answer is kept. Otherwise the operation may run twice.";
+    may still be working on the earlier request. If its late response comes before that retry, the \
+    response is kept. Otherwise the operation may run twice.";
 
 /// Why a change has no reply.
 #[derive(Debug, thiserror::Error)]

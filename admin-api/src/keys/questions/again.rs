@@ -108,7 +108,7 @@ async fn make_due(
     } else if address.is_none() {
         "This server has no address for the key's rule. Start every server with --ask RULE=URL."
     } else if record.listening_at(now).is_some() {
-        "A gateway still listens for a late answer. The first question follows when it stops."
+        "A gateway still listens for a late response. The first question follows when it stops."
     } else {
         never_asked
     }))

@@ -301,7 +301,7 @@ fn next_after(operated: &Operated, gap: Option<Gap>, key: &AskableKey<'_>) -> Ne
             let facts: Vec<&str> =
                 operated.doubts.iter().map(|doubt| doubt.fact.as_str()).collect();
             Next::LeaveToPerson(format!(
-                "A doubt speaks against the answer. {}",
+                "A warning speaks against the answer. {}",
                 printable(&facts.join(" "))
             ))
         }

@@ -130,7 +130,7 @@ impl Facts {
         let listening = self.open.stuck.saturating_sub(self.open.needs_person);
         if listening > 0 {
             let text =
-                format!("Gateways listen for the late answers to {}", many(listening, "key"));
+                format!("Gateways listen for the late responses to {}", many(listening, "key"));
             notes.push(line(FindingKind::StuckKeys, text, STUCK, ""));
         }
         if self.duplicates.is_cut && self.duplicates.count == 0 {

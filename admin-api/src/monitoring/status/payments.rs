@@ -278,7 +278,7 @@ fn not_done(rule: &str, denied: &DeniedSuccesses) -> Finding {
         many(denied.responses, "response"),
         clock(denied.since_s),
     );
-    let remedy = "Replace those lines (docs/deploying.md#let-nginx-say-that-it-sent-nothing). \
+    let remedy = "Replace those lines (docs/services.md#let-nginx-say-that-it-sent-nothing). \
                   Without nginx, check who sends that header, and the rule's `outcomes`. Then look \
                   for requests that ran twice in your service's records.";
     since(denied.since_s, line(FindingKind::Errors, text, "/traffic", remedy))

@@ -39,7 +39,7 @@ const RETRY_RUNS: &str = "The client's next retry is sent to the service. First 
 
 /// The warning before a decision about a key whose late answer may still come.
 pub const STILL_LISTENING: &str = "The service may still be working, even if its records show \
-    nothing yet. The gateway listens for its late answer, which decides the key without you. If \
+    nothing yet. The gateway listens for its late response, which decides the key without you. If \
     you decide now, the operation may run twice, or get the wrong result.";
 
 const RELEASES_ORDER: &str =

@@ -273,7 +273,7 @@ pub enum OperationOutcome {
     Kept,
     /// A request is running, and `force` was not given; nothing was changed.
     Live,
-    /// A doubt speaks against it, the key's state does not allow it, or its record is damaged; nothing was changed.
+    /// A warning speaks against it, the key's state does not allow it, or its record is damaged; nothing was changed.
     Refused,
     /// The key has just changed, and can be deleted in a few seconds; nothing was changed.
     TooSoon,

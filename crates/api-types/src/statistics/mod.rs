@@ -264,7 +264,7 @@ pub struct Open {
     pub asking: u64,
     /// How many of these keys need you: they are held, lost, exhausted, or running for too long.
     pub stuck: u64,
-    /// How many stuck keys need you now. For the others, a gateway still listens for a late answer.
+    /// How many stuck keys need you now. For the others, a gateway still listens for a late response.
     #[serde(default)]
     pub needs_person: u64,
     /// How many stuck keys have a change that waits for a second operator.

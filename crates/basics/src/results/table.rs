@@ -96,7 +96,7 @@ results! {
             retryable: true,
             statuses: "409",
             meaning: "An earlier attempt is running, or Latchkey is [asking the \
-                service](asking.md) about it. Under [`once_per`](orders.md), that can be another \
+                service](asking.md) about it. Under [`once_per`](shops.md#one-payment-per-order), that can be another \
                 request for the same order.",
             label: "Still running",
             remedy: "A duplicate came while its request ran. If clients time out early, let \
@@ -111,8 +111,8 @@ results! {
             statuses: "409, 502, 504",
             meaning: "The request may have run. Under `once_per`, that can be another request for \
                 the same order. The 502 or 504 is retryable under [`ask` and \
-                `reexecute`](doubts.md#unknown-outcomes), and the 504 also while the gateway \
-                listens for a late answer. The 409 means that a person must decide.",
+                `reexecute`](stuck-keys.md#unknown-outcomes), and the 504 also while the gateway \
+                listens for a late response. The 409 means that a person must decide.",
             label: "Unknown result",
             remedy: "The service's response was lost. Repair the service, and decide the stuck \
                 keys.",
@@ -138,7 +138,7 @@ results! {
             title: "The order is missing",
             retryable: false,
             statuses: "400",
-            meaning: "The rule has [`once_per`](orders.md), and the request has no order, or a \
+            meaning: "The rule has [`once_per`](shops.md#one-payment-per-order), and the request has no order, or a \
                 placeholder such as `undefined`.",
             label: "Order missing",
             remedy: "The request lacks the part that `once_per` names. Correct the client or the \
@@ -164,7 +164,7 @@ results! {
             title: "An earlier payment may have gone through",
             retryable: false,
             statuses: "409",
-            meaning: "An earlier request of this [session](sessions.md) may have paid. This \
+            meaning: "An earlier request of this [session](shops.md#carts-in-sessions) may have paid. This \
                 request did not run. Look at the orders before you pay again.",
             label: "May have paid",
             remedy: "A session's second payment was stopped. If these are honest requests, check \
@@ -177,7 +177,7 @@ results! {
             title: "Unknown client",
             retryable: false,
             statuses: "400",
-            meaning: "Authentication [named no valid client](keys.md#if-the-name-is-missing).",
+            meaning: "Authentication [named no valid client](identify.md#if-the-name-is-missing).",
             label: "Client unknown",
             remedy: "Authentication has not named the client. Check the rule's `client` with \
                 `latchkey check`.",
@@ -214,7 +214,7 @@ results! {
             title: "Too many retries",
             retryable: true,
             statuses: "503, 429",
-            meaning: "A [retry budget](rule-details.md#retry-budgets) is spent: the rule's (503), \
+            meaning: "A [retry budget](rules.md#retry-budgets) is spent: the rule's (503), \
                 or the client's (429).",
             label: "Over budget",
             remedy: "A retry budget is spent. If the service can take more retries, raise the \
@@ -264,10 +264,10 @@ results! {
             title: "Too many events wait for a decision",
             retryable: true,
             statuses: "503",
-            meaning: "The event is new, and its rule has [as many held events as it may \
-                keep](event-details.md#forged-events).",
+            meaning: "The event is new, and its rule has [as many stuck events as it may \
+                keep](events.md#forged-events).",
             label: "Too many held",
-            remedy: "The rule keeps no more held events. Decide the stuck keys.",
+            remedy: "The rule keeps no more stuck events. Decide them.",
         }
         /// The body is larger than the rule allows.
         PayloadTooLarge = 80 {
@@ -300,7 +300,7 @@ results! {
             retryable: false,
             statuses: "400",
             meaning: "gRPC calls and protocol upgrades, such as WebSockets, cannot be replayed. \
-                Under [`match.when`](rule-details.md#guard-one-operation-on-a-shared-path), it \
+                Under [`match.when`](rules.md#guard-one-operation-on-a-shared-path), it \
                 also means invalid JSON, or a batch with a guarded operation.",
             label: "Not guardable",
             remedy: "The request is gRPC, an upgrade, a batch or invalid JSON. Correct the client, \
@@ -364,7 +364,7 @@ results! {
             title: "This operation is paused",
             retryable: true,
             statuses: "503",
-            meaning: "An operator has [paused the endpoint](applying.md#pause-an-endpoint), or its \
+            meaning: "An operator has [paused the endpoint](changes.md#pause-an-endpoint), or its \
                 rule is about to enforce. This attempt was not sent.",
             label: "Paused",
             remedy: "The status says what is paused, and how to end the pause.",

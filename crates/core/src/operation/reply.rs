@@ -112,7 +112,7 @@ pub enum Verdict<O = Sealed> {
     Asking {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
-        /// Whether a gateway also listens for a late answer.
+        /// Whether a gateway also listens for a late response.
         has_open_call: bool,
     },
     /// The key belongs to another request. Has the parts in which the two differ, if they are known.

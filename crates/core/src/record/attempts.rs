@@ -39,7 +39,7 @@ pub enum Call {
     /// The gateway has not reported how the call ended: it lost its lease, or the key changed state
     /// first.
     Unreported,
-    /// The call has timed out, and the gateway listens for a late answer.
+    /// The call has timed out, and the gateway listens for a late response.
     Open {
         /// When the gateway hangs up.
         until: StoreTime,

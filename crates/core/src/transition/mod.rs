@@ -250,7 +250,7 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
     }
 }
 
-/// While a gateway listens for a late answer, a retry is a duplicate of a running request.
+/// While a gateway listens for a late response, a retry is a duplicate of a running request.
 fn verdict_of_open_call(record: &Record, env: &Env) -> Option<Verdict> {
     let until = record.open_call_until(env.now)?;
     // A fencing token is also the time of its claim.

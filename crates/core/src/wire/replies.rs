@@ -44,7 +44,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             code: wire::FailureCode::StoreLoss.into(),
         }),
         Reply::Full => wire::result::Kind::Failed(wire::Failed {
-            why: "the rule has `stranger_keys_max` held events. Decide some of them".to_owned(),
+            why: "the rule has `stranger_keys_max` stuck events. Decide some of them".to_owned(),
             code: wire::FailureCode::RuleFull.into(),
         }),
         // `Alone` asks the filter to send the operation again in another batch. `unpaid` gives the

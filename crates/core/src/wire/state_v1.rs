@@ -1219,7 +1219,7 @@ impl Standing {
 #[repr(i32)]
 pub enum FailureCode {
     Unspecified = 0,
-    /// The rule has `stranger_keys_max` held events.
+    /// The rule has `stranger_keys_max` stuck events.
     RuleFull = 1,
     /// The operation's `needs_protocol` is above the server's version. Nothing has changed.
     ServerTooOld = 2,

@@ -114,7 +114,7 @@ fn the_documented_table_of_webhook_senders_matches_the_code() {
     };
     let head =
         ["`source`", "what names an event", "limit", "it waits", "it retries", "kept for", "notes"];
-    generated::assert_table("event-details.md", "Source", head, Source::ALL.map(row));
+    generated::assert_table("events.md", "Source", head, Source::ALL.map(row));
 }
 
 #[test]

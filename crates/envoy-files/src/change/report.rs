@@ -45,7 +45,7 @@ pub(super) fn retention(rules: &[&Rule]) -> String {
         |of: fn(&&Rule) -> Duration| duration(rules.iter().map(of).max().unwrap_or_default());
     let ttl = longest(|rule| rule.terms.ttl);
     let held = longest(|rule| rule.terms.held_ttl);
-    format!("{ttl} (`ttl_s`), or {held} if held (`held_ttl_s`)")
+    format!("{ttl} (`ttl_s`), or {held} if stuck (`held_ttl_s`)")
 }
 
 /// Uses the largest unit that gives a whole number above 1. So one day is "24 h".

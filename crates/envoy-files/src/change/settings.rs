@@ -22,7 +22,7 @@ pub(super) fn filter_gone(old: &Version<'_>, gateway: &Gateway<'_>, found: &mut 
     let place = gateway.place("", old.guard.as_ref().map(|guard| guard.manager.listener_name()));
     let what = "retries run again, because the filter is gone".to_owned();
     let instead = "keep the filter. If you want to remove Latchkey, first decide the stuck keys, \
-                   and tell your clients that a retry will run again. docs/removing.md has the \
+                   and tell your clients that a retry will run again. docs/upgrading.md#remove-latchkey has the \
                    steps";
     let finding = Finding::new(Lint::UnguardedNow, place, what, instead.to_owned());
     found.push(Finding { keys: Some(lifetime), ..finding });

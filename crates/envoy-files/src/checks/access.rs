@@ -56,7 +56,7 @@ fn check_rule(case: &Case<'_>, rule: &Rule, filters: &str, found: &mut Findings)
                 "it is unknown whether a filter authenticates the callers of the rule `{}`",
                 rule.name
             );
-            let instead = "no change if one of these filters refuses strangers";
+            let instead = "no change if one of these filters refuses unauthenticated callers";
             found.add(Lint::NotJudged, case.place(filters), what, instead);
         }
         return;

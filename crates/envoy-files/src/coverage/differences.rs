@@ -1,7 +1,7 @@
 //! The table of what Latchkey changes for guarded requests, compared with the same Envoy without
 //! it.
 //!
-//! `envoy-config` prints the rows that concern a file, and `docs/modes.md` has all with their
+//! `envoy-config` prints the rows that concern a file, and `docs/envoy-files.md` has all with their
 //! reasons. The twin test in `tests/tests/gateway/twin/` fails on a difference for which the
 //! command has printed no row.
 
@@ -223,7 +223,7 @@ fn ids_in(gateway: &Gateway<'_>) -> Vec<&'static str> {
 }
 
 fn note(ids: &[&str]) -> Option<String> {
-    let mut lines = vec!["What enforcing changes (docs/modes.md#what-latchkey-changes):"];
+    let mut lines = vec!["What enforcing changes (docs/envoy-files.md#what-latchkey-changes):"];
     lines.extend(DIFFERENCES.iter().filter(|row| ids.contains(&row.id)).map(|row| row.what));
     if ids.is_empty() {
         return None;

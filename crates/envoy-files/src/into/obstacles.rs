@@ -28,7 +28,7 @@ pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in 
 
 /// The advice for listeners that are not in the file.
 pub(super) const DYNAMIC: &str = "a copy of your listeners, named with `--resources`: see \
-    docs/control-plane.md. For Envoy Gateway or Istio, use `latchkey envoy-config --for`";
+    docs/envoy-files.md#your-own-control-plane. For Envoy Gateway or Istio, use `latchkey envoy-config --for`";
 
 const LISTED_ROUTES: &str = "a list of routes in `route_config`, or routes that come by `rds`";
 

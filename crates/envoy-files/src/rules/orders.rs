@@ -31,7 +31,7 @@ pub(super) fn check(
             "random order numbers that your service makes, or a client name for each shopper"
                 .to_owned();
         if !rule.compares_credential() {
-            what += ". If your service's login is a cookie, a stranger who repeats the request \
+            what += ". If your service's login is a cookie, another caller who repeats the request \
                      gets the stored response";
             instead += &format!(". {OWN_LOGINS}");
         }

@@ -1,4 +1,4 @@
-//! Our limits for a YAML or JSON document. `docs/limits.md` lists them.
+//! Our limits for a YAML or JSON document. `docs/performance.md` lists them.
 //!
 //! A small file can expand to billions of values through aliases. So the document is measured first,
 //! without expanding it. The parser's own limits are raised to match ours.
@@ -107,7 +107,7 @@ pub(super) fn too_large() -> String {
     format!(
         "the document has more than {} million values or {} MiB of text, if each alias counts as a \
          copy. Remove aliases that repeat other aliases, or move routes into files of their own. \
-         See docs/limits.md#envoys-files",
+         See docs/performance.md#envoys-files",
         VALUES_MAX / 1_000_000,
         TEXT_BYTES_MAX >> 20
     )
@@ -116,7 +116,7 @@ pub(super) fn too_large() -> String {
 fn too_deep(line: usize) -> String {
     format!(
         "at line {line}, the document has more than {DEPTH_MAX} lists and maps within each other, \
-         which Envoy refuses too. Look for a missing bracket. See docs/limits.md#envoys-files"
+         which Envoy refuses too. Look for a missing bracket. See docs/performance.md#envoys-files"
     )
 }
 

@@ -304,7 +304,11 @@ fn a_removed_filter_points_to_the_steps_of_a_removal() {
     let mut new = Bootstrap::plain();
     new.filters(0).remove(1);
     let text = human(&compare(&Bootstrap::plain().0, &new.0));
-    assert!(text.contains("decide the stuck keys") && text.contains("docs/removing.md"), "{text}");
+    assert!(
+        text.contains("decide the stuck keys")
+            && text.contains("docs/upgrading.md#remove-latchkey"),
+        "{text}"
+    );
 }
 
 #[test]

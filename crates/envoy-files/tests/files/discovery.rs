@@ -297,7 +297,11 @@ fn a_running_envoy_shows_our_clusters_in_cds_and_an_old_copy_with_the_guide_for_
     let found = served(new);
     let old_copy = &found.all()[0];
     assert_eq!(old_copy.lint.id(), "inner-route-differs");
-    assert!(old_copy.instead.contains("docs/control-plane.md"), "{}", old_copy.instead);
+    assert!(
+        old_copy.instead.contains("docs/envoy-files.md#your-own-control-plane"),
+        "{}",
+        old_copy.instead
+    );
 }
 
 #[test]

@@ -1,35 +1,30 @@
-//! `docs/check.md` explains each finding, and `docs/modes.md` each difference.
+//! Each finding has a fix, and the manual has each difference of a guarded request.
 
 use std::fmt::Write as _;
 
 use latchkey_envoy_files::{DIFFERENCES, Difference, Lint};
 
 #[test]
-fn the_manual_has_every_finding_with_its_fix() {
-    let mut sections = String::new();
+fn every_finding_has_a_fix() {
     for lint in Lint::ALL {
-        let (id, why, fix) = (lint.id(), lint.why(), lint.fix());
-        let severity = lint.severity().name();
-        assert!(!fix.is_empty(), "{id} has no fix");
-        writeln!(sections, "\n### `{id}`\n\n*{severity}* · {why}\n\n**Fix:** {fix}").unwrap();
+        assert!(!lint.fix().is_empty(), "{} has no fix", lint.id());
     }
-    sections.push('\n');
-    assert_generated("check.md", "lints!", &sections);
 }
 
 #[test]
 fn the_manual_has_the_table_of_differences() {
     let mut table = "\n| row | what changes | why | files |\n|---|---|---|---|\n".to_owned();
-    let page = include_str!("../../../../docs/modes.md");
+    let page = include_str!("../../../../docs/envoy-files.md");
     for Difference { id, what, .. } in DIFFERENCES {
         // The program prints neither of the last two columns, so they are written in the page.
         let row = page.lines().find(|line| line.starts_with(&format!("| {id} | ")));
         let rest = row.and_then(|row| row.splitn(3, " | ").nth(2));
-        let rest = rest.unwrap_or_else(|| panic!("Add the row `{id}` with its reason to modes.md"));
+        let rest =
+            rest.unwrap_or_else(|| panic!("Add the row `{id}` with its reason to the manual"));
         writeln!(table, "| {id} | {what} | {rest}").unwrap();
     }
     table.push('\n');
-    assert_generated("modes.md", "differences.rs", &table);
+    assert_generated("envoy-files.md", "differences.rs", &table);
 }
 
 fn assert_generated(page: &str, source: &str, generated: &str) {

@@ -34,7 +34,7 @@ fn text_output_starts_with_errors() {
       at: envoy.yaml:146: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.failure_policy (listener ingress)
       why: If the filter fails, every request passes unguarded.
       instead: failure_policy: FAIL_RELOAD
-      docs: docs/check.md#failure-policy-open
+      docs: latchkey explain failure-policy-open
 
     1 error, 0 warnings, 0 notes
     "#);
@@ -56,7 +56,7 @@ fn json_output_has_the_same_findings() {
           "what": "`authorization` names the clients, and changes with each new credential",
           "why": "Keys belong to a client. A renewed credential, a new request id or another address looks like a new client, so a retry with it runs again.",
           "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`. If your service checks logins itself, let the rule ask it who calls: `\"client\": { \"path\": \"/me\", \"field\": \"id\" }`. See docs/identify.md#your-service-checks-logins",
-          "docs": "docs/check.md#client-is-credential"
+          "docs": "docs/envoy-files.md#check-a-configuration"
         },
         {
           "id": "clients-anonymous",
@@ -68,7 +68,7 @@ fn json_output_has_the_same_findings() {
           "what": "all clients without a name count as one client",
           "why": "All clients without a name share their keys. One that guesses another's key can block it. If neither sends a credential, it gets the other's response.",
           "instead": "`\"missing\": \"reject\"`, or `bypass` if they need no guard",
-          "docs": "docs/check.md#clients-anonymous"
+          "docs": "docs/envoy-files.md#check-a-configuration"
         },
         {
           "id": "state-failure-passes",
@@ -80,7 +80,7 @@ fn json_output_has_the_same_findings() {
           "what": "requests pass unguarded while the server is unreachable",
           "why": "While the server is unreachable, retries run again, unguarded.",
           "instead": "`\"on_state_failure\": \"reject\"`, unless a second attempt is harmless",
-          "docs": "docs/check.md#state-failure-passes"
+          "docs": "docs/envoy-files.md#check-a-configuration"
         }
       ],
       "errors": 0,

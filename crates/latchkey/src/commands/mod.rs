@@ -5,7 +5,7 @@
 //!
 //! Results go to standard output and messages to standard error. With `--json` standard output has
 //! the API's own JSON. Control characters in what clients wrote are escaped. The exit codes are in
-//! [`shared::failure`] and in `docs/commands.md`.
+//! [`shared::failure`] and in `docs/api.md`.
 
 pub(crate) mod access;
 pub(crate) mod ask_test;

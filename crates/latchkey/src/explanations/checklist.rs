@@ -40,14 +40,14 @@ pub(crate) enum Item {
     Shedding,
 }
 
-/// An item's texts, in Markdown. They also generate the table in `docs/production.md`.
-pub(super) struct Texts {
-    pub(super) requirement: &'static str,
-    pub(super) remedy: Remedy,
+/// An item's texts, in Markdown.
+struct Texts {
+    requirement: &'static str,
+    remedy: Remedy,
 }
 
 /// What to do if an item does not hold. `tests/tests/examples/production/remedies.py` runs each.
-pub(super) enum Remedy {
+enum Remedy {
     /// All steps.
     Steps(&'static str),
     /// A change of `rules.json`, which you then have to apply.
@@ -69,13 +69,13 @@ impl Item {
         (requirement, steps)
     }
 
-    pub(super) const fn texts(self) -> Texts {
+    const fn texts(self) -> Texts {
         match self {
             Self::Routes => Texts {
                 requirement: "Envoy's routes reach each rule, and `latchkey check` finds no error.",
                 remedy: Remedy::Steps(
                     "Run `latchkey check --envoy FILE` with any --against or --resources, and \
-                     follow [its advice](check.md).",
+                     follow [its advice](envoy-files.md#check-a-configuration).",
                 ),
             },
             Self::Clients => Texts {
@@ -91,7 +91,7 @@ impl Item {
                               each new key is then a new request.",
                 remedy: Remedy::Steps(
                     "Run `latchkey check --envoy FILE` with any --against or --resources, and \
-                     follow [its advice](orders.md).",
+                     follow [its advice](shops.md#one-payment-per-order).",
                 ),
             },
             Self::Retention => Texts {
@@ -106,12 +106,12 @@ impl Item {
                               Envoy ends none before its rule's timeout.",
                 remedy: Remedy::ChangeRules(
                     "Send a request, and look for crashes in your service's log. If the service is \
-                     only [slow](timeouts.md), give the rule a higher `\"execute\": { \
+                     only [slow](rules.md#timeouts), give the rule a higher `\"execute\": { \
                      \"timeout_ms\": MS }` in rules.json.",
                 ),
             },
             Self::UnknownOutcomes => Texts {
-                requirement: "A request whose outcome is unknown is held, and does not run again.",
+                requirement: "A request whose outcome is unknown leaves a stuck key, and does not run again.",
                 remedy: Remedy::ChangeRules(
                     "If the rule [asks](asking.md#2-test-your-answers), test a staging service: \
                      `latchkey ask-test --ask URL --pay URL --body JSON --webhook-secret-file \
@@ -124,7 +124,7 @@ impl Item {
                 requirement: "The keys are in Postgres or Redis, which writes each key to disk and \
                               evicts none. No loss is open.",
                 remedy: Remedy::Steps(
-                    "[Use Postgres or Redis](server.md): `latchkey init --store URL` says how to \
+                    "[Use Postgres or Redis](go-live.md#1-run-the-servers): `latchkey init --store URL` says how to \
                      move your keys. Accept SQLite if you have only one machine. Know [what a \
                      failover can lose](guarantees.md#failovers).",
                 ),
@@ -144,7 +144,7 @@ impl Item {
                 requirement: "Two servers run, and Envoy can use both. Without a server, new \
                               requests get 503.",
                 remedy: Remedy::Steps(
-                    "[Start a second server](server-details.md#several-servers) from the first \
+                    "[Start a second server](install.md#several-servers) from the first \
                      one's server.toml, server.env and server.store, and name both: `latchkey \
                      envoy-config --into FILE --state HOST:PORT --state HOST:PORT --write`. Then \
                      drain and restart Envoy \
@@ -182,7 +182,7 @@ impl Item {
                               [Security](security.md#before-production) has further steps.",
                 remedy: Remedy::Steps(
                     "For a token, run `latchkey init --store URL`. For TLS, read \
-                     [docs/server-details.md#tls](server-details.md#tls), set `tls_cert_file = \
+                     [docs/install.md#tls](install.md#tls), set `tls_cert_file = \
                      'FILE'` and `tls_key_file = 'FILE'` in server.toml, and run `latchkey \
                      envoy-config --into FILE --state-tls FOLDER --write`. Run `latchkey drain \
                      --envoy ADMIN_URL --stop` for each Envoy, while it still reaches the \
@@ -214,7 +214,7 @@ impl Item {
                               expires after 30 days, and its retry then runs.",
                 remedy: Remedy::Steps(
                     "Let Prometheus [scrape the servers and load the alerts](metrics.md). Or set \
-                     [`notify_url = 'URL'`](notifications.md) in server.toml, restart the \
+                     [`notify_url = 'URL'`](status.md#notifications) in server.toml, restart the \
                      servers, and [make a stuck key](stuck-keys.md#make-a-stuck-key-for-practice) \
                      as a test.",
                 ),
@@ -237,16 +237,14 @@ impl Item {
                 requirement: "Does your service refuse requests with an error status, or does your \
                               rule name its refusals?",
                 remedy: Remedy::ChangeRules(
-                    "If a refusal has a 2xx status, [name it](outcomes.md) in your rule in \
+                    "If a refusal has a 2xx status, [name it](keys.md#what-an-outcome-is) in your rule in \
                      rules.json: `\"outcomes\": { \"declined\": [{ \"status\": STATUS, \
                      \"body:FIELD\": \"VALUE\" }] }`.",
                 ),
             },
             Self::Proxies => Texts {
                 requirement: "Are you sure that no proxy behind the gateway repeats a POST?",
-                remedy: Remedy::Steps(
-                    "[Turn such retries off](service-details.md#behind-another-proxy).",
-                ),
+                remedy: Remedy::Steps("[Turn such retries off](services.md#behind-another-proxy)."),
             },
             Self::Drain => Texts {
                 requirement: "Do you drain Envoy before you stop it?",
@@ -259,7 +257,7 @@ impl Item {
             Self::Restarts => Texts {
                 requirement: "Does your service finish its requests before it restarts?",
                 remedy: Remedy::Steps(
-                    "[Restart it gracefully](deploying.md). Otherwise each deploy leaves stuck \
+                    "[Restart it gracefully](services.md#deploy-your-service). Otherwise each deploy leaves stuck \
                      keys.",
                 ),
             },

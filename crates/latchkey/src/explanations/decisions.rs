@@ -26,7 +26,7 @@ pub(super) const fn result(outcome: OperationOutcome) -> (&'static str, &'static
             "Wait for its result. With `--force`, it may run twice.",
         ),
         Is::Refused => (
-            "A doubt or the key's state speaks against your decision. Nothing was changed.",
+            "A warning or the key's state speaks against your decision. Nothing was changed.",
             "Read the reason in `latchkey keys show`.",
         ),
         Is::TooSoon => {

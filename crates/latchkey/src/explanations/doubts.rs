@@ -10,7 +10,7 @@ pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
         DoubtKind::StillWorking => [
             "An attempt [may still run](guarantees.md#what-attempts-mean): nobody has seen its \
              end, and the last contact was less than five minutes ago. A gateway that listens for \
-             a [late answer](timeouts.md#late-answers) is still in contact.",
+             a [late response](rules.md#responses-after-the-timeout) is still in contact.",
             "A release, and resolving as failed.",
             "Wait until the time in the message, then look at your service again.",
         ],
@@ -31,10 +31,10 @@ pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
             "Look up each key's request in your service. Resolve the extra key as failed first.",
         ],
         DoubtKind::OrderPaid => [
-            "A try has paid this [order](orders.md).",
+            "A try has paid this [order](shops.md#one-payment-per-order).",
             "Deleting the order, after which any request pays it again.",
             "If the payment has failed after its answer, [reopen the \
-             order](orders.md#202-and-3-d-secure) instead.",
+             order](shops.md#202-and-3-d-secure) instead.",
         ],
         DoubtKind::LineFitsOtherKey => [
             "A line of a file could be about another key, such as the payment of a stuck refund.",
@@ -45,13 +45,13 @@ pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
         DoubtKind::OldEvidence => [
             "The line, its payment or its file may be older than the last attempt.",
             "Settling from that file.",
-            "Export the file again, and give the [time of the export](settlement-rules.md#times).",
+            "Export the file again, and give the [time of the export](settling.md#times).",
         ],
         DoubtKind::CannotCheck => [
             "The store did not return the other keys, or the client has more than 16 with this \
              label. For a file that does not name the client, the keys of all clients count.",
             "A release, and resolving as succeeded.",
-            "Try again. If labels repeat on purpose, [say so](doubts.md#labels-that-repeat).",
+            "Try again. If labels repeat on purpose, [say so](stuck-keys.md#if-latchkey-refuses-your-decision).",
         ],
     }
 }

@@ -13,7 +13,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         FindingKind::SuspectedDuplicates => (
             "A request may have run twice, or your service has contradicted itself.",
             "Look up each entry of `latchkey duplicates` in your service, and [mark it as \
-             checked](duplicates.md).",
+             checked](stuck-keys.md#requests-that-may-have-run-twice).",
         ),
         FindingKind::Outage => (
             "At least ten of a rule's attempts fail, and at least half, and retries do not make up \
@@ -27,24 +27,24 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "Check the store, the network and the gateway's token.",
         ),
         FindingKind::Errors => (
-            "[Requests fail](status.md#payments-that-stop-succeeding). The finding names the \
+            "[Requests fail](status.md#what-pages-you). The finding names the \
              leading error, and a client that has most of the failures. A partial rise of your \
              service's 4xx, of declines or of stopped duplicates is only a note.",
             "Follow the remedy of that error. The finding ends when the requests succeed again, or \
              no longer come.",
         ),
         FindingKind::Unguarded => (
-            "[Misses](status.md#missed-requests) have taken the place of all guarded requests of \
-             a rule or a client. The finding names the reason and the path. New misses next to \
-             guarded requests are only a note.",
+            "[Unguarded requests](status.md#unguarded-requests) have taken the place of all guarded requests of \
+             a rule or a client. The finding names the reason and the path. New unguarded requests next \
+             to guarded ones are only a note.",
             "Let the rule guard these requests, unless they are safe to repeat. The finding also \
              ends when they stop.",
         ),
         FindingKind::StoreAtRisk => (
             "Redis may evict keys, or Latchkey [may not read its \
-             policy](store-details.md#managed-services). Or this server has failed three times in \
+             policy](stores.md#managed-services). Or this server has failed three times in \
              a row to open a new connection to the store. Or it keeps failing to delete expired \
-             entries, for example on a [full disk](store-details.md#if-the-disk-fills-up).",
+             entries, for example on a [full disk](stores.md#if-the-disk-fills-up).",
             "Change the store's setting that the finding names, check its password and \
              certificate, or add space.",
         ),
@@ -61,7 +61,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::Proposals => (
             "A change waits for a second person.",
-            "[Approve or decline the change](access-details.md#a-second-person).",
+            "[Approve or decline the change](access.md#a-second-person).",
         ),
         FindingKind::RefusedEvents => (
             "[Events did not reach your service](events.md#refused-events).",
@@ -69,7 +69,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
              leave that list.",
         ),
         FindingKind::StoredErrors => (
-            "Many clients have got [one stored error](stored-errors.md) that does not count as \
+            "Many clients have got [one stored error](stuck-keys.md#stored-errors) that does not count as \
              `declined`.",
             "If these requests did nothing, let them run again. Otherwise the finding ends after \
              an hour.",
@@ -87,14 +87,14 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
              raise.",
         ),
         FindingKind::Gateways => (
-            "A gateway has [fallen silent](status.md#silent-gateways), none has called any server \
+            "A gateway has [fallen silent](status.md#definitions), none has called any server \
              for a minute, or gateways have differed for 15 minutes.",
             "Check that each gateway runs and reaches a server, with one configuration and \
              version. `latchkey gateways` lists those of one server.",
         ),
         FindingKind::ObservedDuplicates => (
             "An [observing rule](observe.md) has seen a request run twice.",
-            "Check [the duplicates](duplicates.md), and enforce the rule. The finding then stays a \
+            "Check [the duplicates](stuck-keys.md#requests-that-may-have-run-twice), and enforce the rule. The finding then stays a \
              note for a day.",
         ),
         FindingKind::Idle => (
@@ -107,7 +107,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::UnseenSessions => (
             "A note: a session's request has an unknown outcome. The session frees itself.",
-            "[Check the request](order-details.md#find-unknown-outcomes) at your provider.",
+            "[Check the request](shops.md#after-a-timeout-or-a-crash) at your provider.",
         ),
         FindingKind::Conflicts => (
             "A note: a tenth of the requests in the last 15 minutes found their key running. \

@@ -1,5 +1,5 @@
-//! What each name in a message means, for `latchkey explain`. Texts are Markdown, because they
-//! generate the manual's reference too.
+//! What each name in a message means, for `latchkey explain`. Texts are Markdown, because
+//! some also stand in the manual.
 //!
 //! Each list comes from the type that the program prints, so a new variant does not compile without
 //! its text. Texts in embedded files have a test instead.
@@ -60,12 +60,24 @@ pub(crate) fn topics() -> Vec<Topic> {
         topic("Errors that clients get", "problems.md", gateway_errors()),
         topic("Errors of the admin API", "api.md", Code::all().map(admin_error).collect()),
         topic("Findings of the status", "status.md", status_findings()),
-        topic("Reasons for a missed request", "status.md", Reason::ALL.map(miss).into()),
-        topic("Doubts about a decision", "doubts.md", DoubtKind::all().map(doubt).collect()),
+        topic(
+            "Reasons for a missed request",
+            "status.md#unguarded-requests",
+            Reason::ALL.map(miss).into(),
+        ),
+        topic(
+            "Warnings about a decision",
+            "stuck-keys.md#if-latchkey-refuses-your-decision",
+            DoubtKind::all().map(doubt).collect(),
+        ),
         topic("Alerts", "metrics.md", files::alerts()),
-        topic("Findings of check", "check.md", Lint::ALL.iter().map(lint).collect()),
-        topic("Findings about a recording", "check.md", recording_findings()),
-        topic("Items of check --production", "production.md", checklist_items()),
+        topic(
+            "Findings of check",
+            "envoy-files.md#check-a-configuration",
+            Lint::ALL.iter().map(lint).collect(),
+        ),
+        topic("Findings about a recording", "recipes.md", recording_findings()),
+        topic("Items of check --production", "go-live.md#7-check-the-setup", checklist_items()),
         topic("Results of a decision", "api.md", decision_results()),
         topic("Fields of the rules", "filter.md", files::fields()),
         topic("Settings of the server", "settings.md", settings()),

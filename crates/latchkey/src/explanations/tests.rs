@@ -1,10 +1,5 @@
-use super::checklist::{Remedy, Texts};
 use super::*;
 use crate::generated::assert_table;
-
-fn rows(entries: Vec<Entry>) -> impl Iterator<Item = [String; 3]> {
-    entries.into_iter().map(|entry| [format!("`{}`", entry.name), entry.meaning, entry.remedy])
-}
 
 #[test]
 fn explain_knows_each_name_that_the_program_can_print() {
@@ -49,7 +44,7 @@ fn explain_knows_each_name_that_the_program_can_print() {
 }
 
 #[test]
-fn the_manual_has_the_same_texts() {
+fn the_manual_has_the_errors_that_clients_get() {
     let errors = Kind::ALL.map(|kind| {
         let (statuses, meaning) = (kind.statuses(), kind.meaning());
         let retryable = if kind == Kind::OutcomeUnknown {
@@ -65,47 +60,9 @@ fn the_manual_has_the_same_texts() {
         ["`code`", "status", "retryable", "meaning"],
         errors,
     );
-    let errors = Code::all().map(|code| {
-        [
-            format!("`{}`", code.name()),
-            code.status().to_string(),
-            code.title().into(),
-            errors::admin_remedy(code).into(),
-        ]
-    });
-    assert_table("api.md", "Code", ["code", "status", "meaning", "what to do"], errors);
-    let doubts = DoubtKind::all().map(|kind| {
-        let [fact, against, remedy] = doubts::doubt(kind).map(str::to_owned);
-        [format!("`{}`", kind.name()), fact, against, remedy]
-    });
-    assert_table(
-        "doubts.md",
-        "doubts",
-        ["kind", "the fact", "speaks against", "what to do"],
-        doubts,
-    );
-    assert_table(
-        "status.md",
-        "findings",
-        ["`kind`", "when", "what to do"],
-        rows(status_findings()),
-    );
-    assert_table(
-        "check.md",
-        "recording_findings",
-        ["id", "meaning", "what to do"],
-        rows(recording_findings()),
-    );
-    assert!(Item::Shedding.explained().1.starts_with(latchkey_core::config::ADVICE_ON_503));
 }
 
 #[test]
-fn the_manual_has_the_items_of_the_checklist() {
-    let items = Item::value_variants().iter().map(|item| {
-        let Texts { requirement, remedy } = item.texts();
-        // The page says once how to apply a change of the rules.
-        let (Remedy::Steps(remedy) | Remedy::ChangeRules(remedy)) = remedy;
-        [format!("`{}`", item.id()), requirement.to_owned(), remedy.to_owned()]
-    });
-    assert_table("production.md", "checklist", ["id", "what must hold", "otherwise"], items);
+fn the_checklist_and_the_rules_give_the_same_advice_on_503() {
+    assert!(Item::Shedding.explained().1.starts_with(latchkey_core::config::ADVICE_ON_503));
 }

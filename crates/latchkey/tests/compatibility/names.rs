@@ -1,6 +1,8 @@
 //! Names of metrics, labels, values in access logs, findings, problems and alerts.
 //!
-//! They come from the manual's tables, which other tests compare with the code.
+//! Most come from the manual's tables, which other tests compare with the code.
+
+use latchkey_envoy_files::Lint;
 
 use crate::facts::Facts;
 use crate::read;
@@ -17,12 +19,8 @@ pub(crate) fn all() -> Facts {
             facts.insert(format!("log {cell}"));
         }
     }
-    let [check, problems, alerts] =
-        ["docs/check.md", "docs/problems.md", "deploy/status-alerts.yaml"].map(read);
-    let findings = check.split_once("## Findings").unwrap().1;
-    let findings =
-        findings.lines().filter_map(|line| line.strip_prefix("### `")?.split('`').next());
-    facts.extend(findings.map(|name| format!("finding {name}")));
+    let [problems, alerts] = ["docs/problems.md", "deploy/status-alerts.yaml"].map(read);
+    facts.extend(Lint::ALL.iter().map(|lint| format!("finding {}", lint.id())));
     let problems = first_cells(&problems).filter(|it| it.starts_with("idempotency-"));
     facts.extend(problems.map(|name| format!("problem {name}")));
     let alerts = alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));

@@ -25,7 +25,7 @@ A recording cannot show which call moves the money. Look for the call whose resp
   An order's number goes into `once_per`. It is the same for both cards, and differs between two equal purchases.
   Otherwise name the session in `one_at_a_time`. Write `\"cooldown_s\": 0` for a step that does not pay.
   Put what marks a decline under `outcomes.declined`. --json has the whole comparison. #1 is a hidden value.
-Then try your rule: latchkey check rules.json --requests FILE. See docs/recording.md.";
+Then try your rule: latchkey check rules.json --requests FILE. See docs/recipes.md#prove-a-rule-with-a-recording.";
 
 impl fmt::Display for Survey {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -79,7 +79,7 @@ impl Survey {
         format!("{text}\n{NEXT_STEPS}").lines().map(wrapped).collect()
     }
 
-    /// `docs/recording.md` asks users to record a decline and two receipts, late in each purchase.
+    /// `docs/recipes.md` asks users to record a decline and two receipts, late in each purchase.
     /// So the best call has three requests, of which the last two got the same kind of response.
     fn likeliest_payments(&self) -> Vec<&SurveyedCall> {
         let mut calls = Vec::from_iter(self.calls.iter().rev());

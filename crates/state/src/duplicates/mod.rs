@@ -283,7 +283,7 @@ impl Duplicates {
         warn!(
             ?duplicate,
             "a request may have run twice, and is not listed, because its rule is open to \
-             strangers and has reached its daily limit. Raise stranger_keys_max if these \
+             unauthenticated senders and has reached its daily limit. Raise stranger_keys_max if these \
              requests are real"
         );
         None

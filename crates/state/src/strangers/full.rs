@@ -120,7 +120,7 @@ impl Strangers {
                 namespace = subject.namespace,
                 rule = subject.rule,
                 held = count.held,
-                "new events get 503, because their rule has `stranger_keys_max` held events. \
+                "new events get 503, because their rule has `stranger_keys_max` stuck events. \
                  Decide them"
             );
         }
@@ -128,7 +128,7 @@ impl Strangers {
 
     pub(super) fn mark_not_full(&self, id: QueueId) {
         if self.lock().full.remove(&id).is_some() {
-            info!("a rule that had too many held events takes new events again");
+            info!("a rule that had too many stuck events takes new events again");
         }
     }
 }

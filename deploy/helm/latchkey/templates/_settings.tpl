@@ -28,7 +28,7 @@ admin_environment: { pattern: '\P{Cc}{0,32}', write: up to 32 characters on one 
 admin_hosts: &names { pattern: '\s*|\s*[^\s,]+\s*(,\s*[^\s,]+\s*)*', write: 'names, separated by commas' }
 admin_redact: *names
 admin_trusted_proxies: { pattern: '\s*|{{ $network }}(,{{ $network }})*', write: 'IP addresses or networks, separated by commas' }
-admin_links: { pattern: '\s*([^\s=]+=https?://([^\s{]|{{ $field }})*(\s+|$)){0,8}', write: 'up to 8 links as NAME=URL, with the fields of docs/dashboard.md' }
+admin_links: { pattern: '\s*([^\s=]+=https?://([^\s{]|{{ $field }})*(\s+|$)){0,8}', write: 'up to 8 links as NAME=URL, with the fields of docs/status.md#links-from-a-key' }
 admin_oidc_issuer: { pattern: '(?is)\s*(https:.+|http://(127\.0\.0\.1|localhost|\[::1\])([:/].*)?)', write: an HTTPS URL }
 admin_oidc_client_id: { pattern: '(?s).+', write: the client id }
 admin_oidc_groups: { pattern: '{{ $group }}(,{{ $group }})*', write: 'GROUP=viewer or GROUP=operator, separated by commas' }

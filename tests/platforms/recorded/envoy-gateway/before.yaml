@@ -1,4 +1,4 @@
-# Latchkey in Envoy Gateway. docs/platforms.md explains how to install it.
+# Latchkey in Envoy Gateway. docs/kubernetes.md explains how to install it.
 
 # STAGE 1 prepares the Envoys, and changes no request.
 

@@ -1,4 +1,4 @@
-# Latchkey in Envoy Gateway. docs/platforms.md explains how to install it.
+# Latchkey in Envoy Gateway. docs/kubernetes.md explains how to install it.
 
 # STAGE 2 switches the filter on.
 apiVersion: gateway.envoyproxy.io/v1alpha1

@@ -1,4 +1,4 @@
-# Latchkey in an Istio ingress gateway. docs/platforms.md explains how to install it.
+# Latchkey in an Istio ingress gateway. docs/kubernetes.md explains how to install it.
 
 # STAGE 1 prepares the pods, and changes no request. The Gateway's `infrastructure.parametersRef` has to name this
 # ConfigMap. If it already names one, add these fields to that one instead.

@@ -1,4 +1,4 @@
-# Latchkey in an Istio ingress gateway. docs/platforms.md explains how to install it.
+# Latchkey in an Istio ingress gateway. docs/kubernetes.md explains how to install it.
 
 # STAGE 1 prepares the pods, and changes no request. Add these values to the gateway's Helm chart istio/gateway:
 #

@@ -1,4 +1,4 @@
-# Latchkey in an Istio ingress gateway. docs/platforms.md explains how to install it.
+# Latchkey in an Istio ingress gateway. docs/kubernetes.md explains how to install it.
 
 # STAGE 2 switches the filter on.
 apiVersion: networking.istio.io/v1alpha3

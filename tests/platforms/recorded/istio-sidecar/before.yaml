@@ -1,4 +1,4 @@
-# Latchkey in the sidecar of a service. docs/platforms.md explains how to install it.
+# Latchkey in the sidecar of a service. docs/kubernetes.md explains how to install it.
 
 # STAGE 1 prepares the pods, and changes no request. Add these fields to the pod's template:
 #

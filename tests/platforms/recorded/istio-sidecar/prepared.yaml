@@ -1,4 +1,4 @@
-# Latchkey in the sidecar of a service. docs/platforms.md explains how to install it.
+# Latchkey in the sidecar of a service. docs/kubernetes.md explains how to install it.
 
 # STAGE 2 switches the filter on.
 apiVersion: networking.istio.io/v1alpha3

@@ -1,4 +1,5 @@
-//! The programs of `docs/outcomes.md` pay each order once, under faults of the network and across restarts.
+//! The programs of `docs/clients.md` pay each order once, under faults of the network and across
+//! restarts.
 //!
 //! The test answers each attempt itself, so events drive the steps. Timeouts are far away, unless a
 //! case is about them.
@@ -38,7 +39,7 @@ fn patient(setup: &mut Setup) {
 #[test]
 fn the_page_shows_only_rust_that_runs() {
     let program = include_str!("../../../../docs/examples/pay.rs");
-    let code = snippet("docs/outcomes.md", "Rust", "rust").unwrap();
+    let code = snippet("docs/clients.md", "Rust", "rust").unwrap();
     assert!(program.contains(&code), "{code}");
 }
 

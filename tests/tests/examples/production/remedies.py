@@ -258,7 +258,7 @@ def questions(api):
 
 
 def access(api):
-    """The folder is that of docs/server-details.md#tls."""
+    """The folder is that of docs/install.md."""
     folder = api.folder / "tls"
     folder.mkdir()
     new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"

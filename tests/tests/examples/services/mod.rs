@@ -112,10 +112,7 @@ checks! {
 
 #[test]
 fn the_page_names_the_versions_that_run() {
-    let page = concat!(
-        include_str!("../../../../docs/services.md"),
-        include_str!("../../../../docs/service-details.md")
-    );
+    let page = include_str!("../../../../docs/services.md");
     let pins = concat!(
         include_str!("../../../../xtask/pins/services.pip.txt"),
         include_str!("../../../../xtask/pins/services.npm/package.json"),

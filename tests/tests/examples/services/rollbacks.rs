@@ -1,4 +1,4 @@
-//! The files of `docs/rollbacks.md` let a rolled-back request run again, and no other request.
+//! The files of `docs/services.md` let a rolled-back request run again, and no other request.
 //! `rollbacks/run.py` has the cases, and sends them through `latchkey up`.
 
 use std::path::Path;
@@ -30,14 +30,14 @@ async fn driver(name: &str) -> anyhow::Result<Command> {
 #[tokio::test]
 async fn django_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<()> {
     let mut driver = driver("django_rollbacks").await?;
-    driver.env("SNIPPET", snippet("docs/rollbacks.md", "Django", "python")?);
+    driver.env("SNIPPET", snippet("docs/services.md", "Django", "python")?);
     output(driver.args(["python3", "django_shop.py"])).map(drop)
 }
 
 #[tokio::test]
 async fn express_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<()> {
     let mut driver = driver("express_rollbacks").await?;
-    driver.env("SNIPPET", snippet("docs/rollbacks.md", "Express", "js")?);
+    driver.env("SNIPPET", snippet("docs/services.md", "Express", "js")?);
     output(driver.arg(fetched(&["node"])?).arg("express_shop.js")).map(drop)
 }
 
@@ -49,7 +49,7 @@ async fn rails_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<
     }
 
     let mut driver = driver("rails_rollbacks").await?;
-    driver.env("SNIPPET", snippet("docs/rollbacks.md", "Rails", "ruby")?);
+    driver.env("SNIPPET", snippet("docs/services.md", "Rails", "ruby")?);
     output(driver.env("RAILS_ENV", "production").args(["ruby", "rails_shop.rb"])).map(drop)
 }
 
@@ -57,7 +57,7 @@ async fn rails_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<
 async fn spring_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<()> {
     let (java, classes) = (fetched(&["java"])?, tempfile::tempdir()?);
     let path = std::env::join_paths([&fetched(&["spring"])?.join("*"), classes.path()])?;
-    let bean = snippet("docs/rollbacks.md", "Spring", "java")?;
+    let bean = snippet("docs/services.md", "Spring", "java")?;
     let shop = classes.path().join("SpringShop.java");
     std::fs::write(&shop, include_str!("rollbacks/SpringShop.java").replace("// SNIPPET", &bean))?;
 

@@ -207,7 +207,7 @@ async fn a_github_event_without_its_webhook_is_replayed_only_if_its_id_alone_nam
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_manuals_lines_for_another_sender_run_each_event_once() -> anyhow::Result<()> {
-    let lines = snippet("docs/event-details.md", "Other senders", "json")?;
+    let lines = snippet("docs/events.md", "Other senders", "json")?;
     let rule = orders(serde_json::from_str(&format!("{{{lines}}}"))?);
     play_scripted(any_mode(), rule, async |act, upstream, _| {
         number_responses(upstream, "events");

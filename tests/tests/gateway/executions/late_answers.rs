@@ -124,7 +124,7 @@ async fn an_operator_is_warned_of_the_open_call_and_its_success_stops_the_releas
         let (code, output) = run(act, &operator.token, &release)?;
         ensure!(code == Some(0) && output.contains("listening until"), "{output}");
         ensure!(output.contains("Warning, timed out (1)"), "{output}");
-        ensure!(output.contains("If its late answer comes before that retry"), "{output}");
+        ensure!(output.contains("If its late response comes before that retry"), "{output}");
 
         act.stage.approve("released").await?;
         all_answered(act).await?;

@@ -24,7 +24,7 @@ use resources::Resources;
 use updates::Listeners;
 
 /// The page with the supported versions.
-const VERSIONS: &str = include_str!("../../../../docs/platforms.md");
+const VERSIONS: &str = include_str!("../../../../docs/kubernetes.md");
 
 /// The form without a control plane. The others are the values of `--for`.
 const ALONE: &str = "envoy";
@@ -123,7 +123,7 @@ async fn on_supported_envoys(form: &str) {
     // Without a control plane, a filter sends no token to a server on its own machine.
     with_tokens(form != ALONE, async |stage| {
         let versions = versions();
-        ensure!(!versions.is_empty(), "docs/platforms.md has no versions");
+        ensure!(!versions.is_empty(), "docs/kubernetes.md has no versions");
         for version in versions {
             let played = play(stage, form, version).await;
             played.with_context(|| format!("with Envoy {version}"))?;

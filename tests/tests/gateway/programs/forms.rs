@@ -29,7 +29,7 @@ struct Shop {
 
 impl Shop {
     async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Response<String> {
-        let form = snippet("docs/forms.md", "1. Put a key into the form", "html").unwrap();
+        let form = snippet("docs/recipes.md", "Put a key into the form", "html").unwrap();
         let form = form.replace("{{ key }}", "0b6e3f1c").replace("{{ csrf_token }}", "t");
         let page = Response::builder().header("content-type", "text/html");
         let (head, body) = request.into_parts();
@@ -60,7 +60,7 @@ async fn a_corrected_form_pays_once_after_a_double_click_and_keeps_the_session()
     let served = Arc::clone(&shop);
     let address = site::serve(move |request| Arc::clone(&served).respond(request)).await;
     let change = |setup: &mut Setup| {
-        let rule = snippet("docs/forms.md", "2. Add a rule", "json")?;
+        let rule = snippet("docs/recipes.md", "Add a rule for the form", "json")?;
         let mut rule: Value = serde_json::from_str(&rule.replace("/thanks", "thanks"))?;
         rule.as_object_mut().context("no rule")?.remove("match");
         orders(rule)(setup)?;

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::keys::certificates::identities::{Identity, Proof, stand_before};
 
-const PAGE: &str = include_str!("../../../../docs/headers.md");
+const PAGE: &str = include_str!("../../../../docs/problems.md");
 const ENVOY: &str = include_str!("../../../../deploy/envoy.yaml");
 
 const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";

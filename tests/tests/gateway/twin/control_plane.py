@@ -1,4 +1,4 @@
-"""Envoy's resources change while clients pay. With the parts of docs/control-plane.md, payments go as in the twin."""
+"""Envoy's resources change while clients pay. With the parts of docs/envoy-files.md, payments go as in the twin."""
 
 import contextlib
 import copy
@@ -19,8 +19,8 @@ from rig import STATE, Rig, address, arguments, http_options, rule_for, send
 from snippets import snippet, snippets
 from stage import Failure, Handler, run, until
 
-BOOTSTRAP, LISTENERS = map(json.loads, snippets("docs/control-plane.md", "1. Print the parts", "json"))
-COMMAND = shlex.split(snippet("docs/control-plane.md", "1. Print the parts", "console").splitlines()[0])[2:]
+BOOTSTRAP, LISTENERS = map(json.loads, snippets("docs/envoy-files.md", "Print the parts", "json"))
+COMMAND = shlex.split(snippet("docs/envoy-files.md", "Print the parts", "console").splitlines()[0])[2:]
 TYPES = {
     "lds": "listener.v3.Listener",
     "rds": "route.v3.RouteConfiguration",

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from differences import MAY_DIFFER_IN_PAYMENTS, MAY_DIFFER_IN_THEIR_RESPONSES
 
-PAGE = Path(__file__).parents[4] / "docs/modes.md"
+PAGE = Path(__file__).parents[4] / "docs/envoy-files.md"
 TABLE = PAGE.read_text().split("<!-- generated from differences.rs -->")[1].split("<!-- end -->")[0]
 
 # The line that the commands print for each row.

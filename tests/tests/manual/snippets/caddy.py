@@ -27,6 +27,6 @@ class Caddy(Case):
         self.assertIn("idempotency-operation", self.service.requests[-1].headers)
 
     def test_with_the_pages_field_caddy_repeats_a_crash_on_a_reused_connection(self):
-        self.guard(snippet("docs/service-details.md", "Behind another proxy", "json"), host=TO_PROXY)
+        self.guard(snippet("docs/services.md", "Behind another proxy", "json"), host=TO_PROXY)
         self.runs_once("success", "")
         self.reaches_service(2, "crash", "", reply=crash)

@@ -16,7 +16,7 @@ class Clients(Case):
             self.replays("key", headers=login(sub=name, jti="fresh"))
 
     def test_a_realm_keeps_clients_of_the_same_name_apart(self):
-        for text in [snippet("docs/filter.md", "client.realm", "json"), snippet("docs/keys.md", "Several issuers", "json")]:
+        for text in [snippet("docs/filter.md", "client.realm", "json"), snippet("docs/identify.md", "Several issuers", "json")]:
             self.configure({"rules": [rule(text, name="partners", paths=["/partners"]), rule()]})
             self.runs_once("key")
             self.runs_once("key", path="/partners")
@@ -70,7 +70,7 @@ class Clients(Case):
         self.guard(BY_HEADER, filters=NO_LOGIN)
         self.assertNotEqual(self.envoy.errors(), [])
 
-        self.guard(BY_HEADER, filters=NO_LOGIN, chain=snippet("docs/keys.md", "Names from a proxy", "yaml"))
+        self.guard(BY_HEADER, filters=NO_LOGIN, chain=snippet("docs/identify.md", "Behind your own proxy", "yaml"))
         self.assertEqual(self.envoy.errors(), [])
         for name in ("alice", "bob"):
             self.runs_once("key", headers={"x-client-id": name})
@@ -80,8 +80,8 @@ class Clients(Case):
         for name in ("alice", "bob"):
             self.envoy.certificate(name, f"URI:spiffe://shop/{name}", "clients-ca")
         self.envoy.certificate("stranger", "URI:spiffe://shop/alice")
-        chain = snippet("docs/keys.md", "Names from certificates", "yaml")
-        self.guard(inline("docs/keys.md", '"client": { "uri_san": true }'), filters=NO_LOGIN, chain=chain)
+        chain = snippet("docs/identify.md", "By certificate", "yaml")
+        self.guard(inline("docs/identify.md", '"client": { "uri_san": true }'), filters=NO_LOGIN, chain=chain)
 
         for name in ("alice", "bob"):
             self.runs_once("key", tls=tls_context(self.envoy.folder, name))

@@ -103,7 +103,7 @@ class Callers(Case):
             [rule] = json.loads(snippet(f"docs/{page}", heading, "json"))["rules"]
             return rule
 
-        form = json.loads(snippet("docs/forms.md", "2. Add a rule", "json"))
+        form = json.loads(snippet("docs/recipes.md", "Add a rule for the form", "json"))
         paid = Reply(303, headers={"location": "/thanks"})
         pretix = "/api/v1/organizers/a/events/b/orders/"
         for rule, path, body, reply in [

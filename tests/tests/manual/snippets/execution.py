@@ -14,22 +14,22 @@ class Execution(Case):
         self.assertEqual(self.service.requests[-1].path, upstream_path)
 
     def test_a_direct_call_skips_the_route(self):
-        self.guard(snippet("docs/modes.md", "Direct", "json"), host=REWRITE)
+        self.guard(snippet("docs/envoy-files.md", "Direct", "json"), host=REWRITE)
         self.check_path("/v1/payments")
 
     def test_an_attached_request_takes_the_route(self):
-        self.guard(snippet("docs/modes.md", "Attached", "json"), host=REWRITE)
+        self.guard(snippet("docs/envoy-files.md", "Attached", "json"), host=REWRITE)
         self.check_path("/payments")
 
     def test_a_call_through_the_internal_listener_takes_the_route(self):
-        text = snippet("docs/modes.md", "Through an internal listener", "json")
+        text = snippet("docs/envoy-files.md", "Through an internal listener", "json")
         self.assertEqual(text, snippet("docs/filter.md", "execute.cluster", "json"))
         self.add_filter_to(API, rule(text, paths=["/v1/"], client={"header": "x-partner-id"}))
         self.check_path("/payments", headers=API_KEY)
 
     def test_a_longer_timeout_needs_no_other_change(self):
         for text in [
-            snippet("docs/rules.md", "Give your service more time", "json"),
+            snippet("docs/rules.md", "Timeouts", "json"),
             snippet("docs/filter.md", "execute.timeout_ms", "json"),
         ]:
             self.guard(text)
@@ -38,7 +38,7 @@ class Execution(Case):
 
     def test_a_duplicate_gets_409_at_once_under_reject(self):
         for text in [
-            snippet("docs/rule-details.md", "Duplicates that wait", "json"),
+            snippet("docs/rules.md", "Duplicates that wait", "json"),
             snippet("docs/filter.md", "on_conflict", "json"),
         ]:
             self.guard(text)

@@ -1,4 +1,4 @@
-"""What a 422 and observing say, as docs/keys.md and docs/observations.md promise it."""
+"""What a 422 and observing say, as docs/keys.md and docs/observe.md promise it."""
 
 import json
 import threading

@@ -31,7 +31,7 @@ class FirstRule(Case):
         self.assertEqual(set(guide_rule()), {"paths", "client", "key"})
 
     def test_the_label_finds_a_stuck_key_and_may_repeat_or_be_missing(self):
-        label = fields(inline("docs/envoy.md", '"label": "body:reference", "label_repeats": true'))
+        label = fields(inline("docs/go-live.md", '"label": "body:reference", "label_repeats": true'))
         self.add_filter_to(API, guide_rule(**label), state=STATE)
         reference = uuid.uuid4().hex
         self.holds("stuck", {"reference": reference}, **PAYOUT)

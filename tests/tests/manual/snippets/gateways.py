@@ -41,7 +41,7 @@ class Gateways(Case):
         return cluster("tls", self.server.port) | {"transport_socket": {"name": "tls", "typed_config": context}}
 
     def test_a_token_and_a_certificate_reach_only_their_namespaces(self):
-        tokens = snippet("docs/server-details.md", "The token", "text")
+        tokens = snippet("docs/install.md", "The token", "text")
         tokens = tokens.replace("TOKEN", self.server.variables.pop("LATCHKEY_TOKEN"))
         self.server.write("latchkey-token", re.sub(r"expires=\d{4}", "expires=2200", tokens))
         self.server.certificate("tls", "IP:127.0.0.1")

@@ -1,5 +1,7 @@
 """Snippets that say where the key is, and which retries count as the same request."""
 
+import json
+
 from rig.case import Case, fields, rule
 from snippets import snippet
 
@@ -11,6 +13,10 @@ class Keys(Case):
         request_line, *headers = head.splitlines()
         method, path = request_line.split()
         self.runs_once(None, body, path, method, dict(line.split(": ") for line in headers))
+
+    def test_the_rule_of_the_readme_replays_a_payment(self):
+        self.configure(json.loads(snippet("README.md", "Latchkey", "json")))
+        self.runs_once("key", path="/payments")
 
     def test_another_header_has_the_same_key(self):
         self.guard(snippet("docs/filter.md", "key.also", "json"))
@@ -54,7 +60,7 @@ class Keys(Case):
         self.replays("key")
 
     def test_keys_outlast_both_steps_to_a_new_secret(self):
-        added = fields(snippet("docs/rotating.md", "1. Add the new values", "json"))
+        added = fields(snippet("docs/changes.md", "1. Add the new values", "json"))
         switched = fields(snippet("docs/filter.md", "secrets", "json"))
         self.guard()
         self.runs_once("old")

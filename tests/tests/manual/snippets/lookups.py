@@ -1,4 +1,4 @@
-"""docs/lookups.md and a rule that asks who calls, in front of applications that are unchanged."""
+"""docs/asking.md and a rule that asks who calls, in front of applications that are unchanged."""
 
 import json
 import os
@@ -70,7 +70,7 @@ class PocketBase(Application):
         return {"reference": label, "owner": self.owners[name], "kind": kind, "status": "paid"}
 
     def lookup(self):
-        return json.loads(snippet("docs/lookups.md", "1. Describe your API", "json").replace("8090", str(self.port)))
+        return json.loads(snippet("docs/asking.md", "Describe your API", "json").replace("8090", str(self.port)))
 
 
 class Gitea(Application):
@@ -163,9 +163,9 @@ class Applications(Case):
     def give_the_server_a_lookup(self):
         self.server.write("lookup.json", json.dumps(self.app.lookup()))
         self.server.write("lookup-token", self.app.admin + "\n")
-        tried = self.server.command(*snippet("docs/lookups.md", "2. Try it on a key", "sh").split()[1:])
+        tried = self.server.command(*snippet("docs/asking.md", "Try the lookup", "sh").split()[1:])
         self.assertEqual((tried.returncode, tried.stdout.split()[:1]), (0, ["Done"]), tried)
-        settings = snippet("docs/lookups.md", "3. Give it to the servers", "toml")
+        settings = snippet("docs/asking.md", "Turn the lookup on", "toml")
         self.assertEqual(settings, snippet("docs/settings.md", "lookup", "toml"))
         self.server.serve(settings)
 

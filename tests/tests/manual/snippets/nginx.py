@@ -9,8 +9,8 @@ from rig.programs import until
 from rig.service import Reply, crash
 from snippets import inline, snippet
 
-MAP, ADD_HEADER = snippet("docs/deploying.md", "Let nginx say that it sent nothing", "nginx").splitlines()
-MAINTENANCE = reply_of(snippet("docs/deploying.md", "Say that maintenance does nothing", "text"))
+MAP, ADD_HEADER = snippet("docs/services.md", "Let nginx say that it sent nothing", "nginx").splitlines()
+MAINTENANCE = reply_of(snippet("docs/services.md", "Say that maintenance does nothing", "text"))
 MAINTENANCE_HEADERS = "".join(f"add_header {name} {value} always;" for name, value in MAINTENANCE.headers.items())
 MAINTENANCE_PAGE = f"{MAINTENANCE_HEADERS} return {MAINTENANCE.status};"
 TEMPORARY = "".join(f"{kind}_temp_path temp;" for kind in ("client_body", "proxy", "fastcgi", "scgi", "uwsgi"))
@@ -127,7 +127,7 @@ class Recipe(NginxCase):
         self.nginx(self.up, self.up)
         self.reaches_service(2, "repeated", method="PUT", reply=crash)
 
-        self.nginx(self.up, self.up, location=inline("docs/service-details.md", "proxy_next_upstream off") + ";")
+        self.nginx(self.up, self.up, location=inline("docs/services.md", "proxy_next_upstream off") + ";")
         self.protects(method="PUT")
 
 

@@ -8,7 +8,7 @@ from rig.programs import until
 from rig.service import Reply
 from snippets import snippet, snippets
 
-INSTALMENTS, REFUNDS = snippets("docs/orders.md", "Refunds and instalments", "json")
+INSTALMENTS, REFUNDS = snippets("docs/shops.md", "Refunds and instalments", "json")
 
 
 class Orders(Case):
@@ -38,7 +38,7 @@ class Orders(Case):
         self.rejects("order-completed", "wallet", {"order": {"id": 1}}, "/wallet")
 
     def test_an_order_has_a_card_or_a_wallet_and_several_refunds(self):
-        self.configure(json.loads(snippet("docs/order-details.md", "Cards, wallets and refunds", "json")))
+        self.configure(json.loads(snippet("docs/shops.md", "Cards and wallets", "json")))
         alice = {"x-client-id": "alice"}
         self.runs("card", {"order": {"id": 1}}, "/payments/card", headers=alice)
         self.rejects("order-completed", "wallet", {"order_id": 1}, "/payments/wallet", headers=alice)
@@ -56,7 +56,7 @@ class Orders(Case):
     def reopen_last_payment(self):
         """Returns the status of the page's call."""
         headers = self.service.requests[-1].headers
-        command = snippet("docs/orders.md", "202 and 3-D Secure", "text").strip()
+        command = snippet("docs/shops.md", "202 and 3-D Secure", "text").strip()
         command = command.replace(":7072", f":{self.server.admin_port}")
         command = re.sub(r"[0-9a-f-]{36}", headers["idempotency-key"].strip('"'), command)
         command = re.sub(r"\d{16}", headers["idempotency-fence"], command)

@@ -20,8 +20,8 @@ def redirect(location):
 class Statuses(Case):
     def test_a_listed_status_runs_again_but_not_envoys_own_503_after_a_crash(self):
         for text in [
-            inline("docs/envoy.md", '"outcomes": { "not_done": [503] }'),
-            inline("docs/envoy.md", '"outcomes": { "not_done": [500, 503] }'),
+            inline("docs/go-live.md", '"outcomes": { "not_done": [503] }'),
+            inline("docs/go-live.md", '"outcomes": { "not_done": [500, 503] }'),
         ]:
             for mode in ("detached", "attached"):
                 self.configure({"rules": [rule(text, execute={"mode": mode})]})
@@ -31,7 +31,7 @@ class Statuses(Case):
                     self.runs_once(f"key-{status}")
 
     def test_under_stripes_profile_a_listed_400_can_be_corrected(self):
-        text = inline("docs/rule-details.md", '"outcomes": { "not_done": [400] }')
+        text = inline("docs/rules.md", '"outcomes": { "not_done": [400] }')
         self.configure({"rules": [rule(text, profile="stripe")]})
         self.runs("key", {"amount": "12,50"}, reply=Reply(400))
         self.runs_once("key", {"amount": 1250})
@@ -40,15 +40,15 @@ class Statuses(Case):
 
     def test_after_the_header_of_a_rollback_a_corrected_request_runs_once(self):
         self.guard()
-        rollback = reply_of(snippet("docs/rollbacks.md", "Retry after a rollback", "text"))
+        rollback = reply_of(snippet("docs/services.md", "Retry after a rollback", "text"))
         self.runs("key", {"amount": "12,50"}, reply=rollback)
         self.runs_once("key", {"amount": 1250})
         self.holds("without-header", reply=Reply(rollback.status))
 
     def test_the_advised_retry_policies_repeat_no_crash(self):
         for conditions in [
-            inline("docs/check.md", "connect-failure,refused-stream,reset-before-request"),
-            inline("docs/platforms.md", 'retries: { attempts: 2, retryOn: "connect-failure,refused-stream" }').split('"')[1],
+            inline("docs/envoy-files.md", "connect-failure,refused-stream,reset-before-request"),
+            inline("docs/istio.md", 'retries: { attempts: 2, retryOn: "connect-failure,refused-stream" }').split('"')[1],
         ]:
             host = TO_SERVICE.replace("timeout: 0s", f'timeout: 0s, retry_policy: {{ retry_on: "{conditions}" }}')
             self.guard('"unkeyed_retries": "keep", "key": { "required": false }, "execute": { "mode": "attached" }', host=host)
@@ -56,7 +56,7 @@ class Statuses(Case):
             self.runs(None, reply=crash)
 
     def test_stripped_retries_repeat_no_crash_of_a_request_without_a_key(self):
-        strip = inline("docs/check.md", '"unkeyed_retries": "strip"')
+        strip = inline("docs/envoy-files.md", '"unkeyed_retries": "strip"')
         host = TO_SERVICE.replace("timeout: 0s", "timeout: 0s, retry_policy: { retry_on: 5xx }")
         self.configure({"rules": [rule(strip, key={"required": False})]}, host=host)
         self.protects()
@@ -77,15 +77,15 @@ class Conditions(Case):
             next_card(f"second-{order}", {"order": order, "card": 2}, reply=paid)
 
     def test_a_decline_with_200_frees_the_order(self):
-        text = snippet("docs/orders.md", "If your service declines with 200", "json")
+        text = snippet("docs/shops.md", "If your service declines with 200", "json")
         self.check(text, result("paid"), [result("refused")])
-        text = inline("docs/recording.md", '"outcomes": { "declined": [{ "status": 200, "body:result": "declined" }] },')
+        text = inline("docs/recipes.md", '"outcomes": { "declined": [{ "status": 200, "body:result": "declined" }] },')
         self.check(text, result("paid"), [result("declined")])
 
     def test_a_pending_payment_keeps_the_order(self):
         text = snippet("docs/rules.md", "Say what a response means", "json")
         self.check(text, result("Authorised"), [result("Refused"), result("Cancelled")], [result("Received")])
-        text = snippet("docs/rule-details.md", "Conditions on responses", "json")
+        text = snippet("docs/rules.md", "Conditions on responses", "json")
         self.check(text, redirect("/thank-you/7"), pending=[Reply(202)])
 
     def test_conditions_and_statuses_work_together(self):
@@ -95,7 +95,7 @@ class Conditions(Case):
 
     def test_only_a_redirect_to_the_payment_page_lets_the_next_card_through(self):
         session = fields(snippet("docs/filter.md", "one_at_a_time", "json"))
-        decline = fields(snippet("docs/sessions.md", "Let the next card through", "json"))
+        decline = fields(snippet("docs/shops.md", "Let the next card through", "json"))
         self.configure({"rules": [{"paths": ["/"], **session, **decline}]})
 
         alice, bob = {"cookie": "sessionid=alice"}, {"cookie": "sessionid=bob"}
@@ -107,7 +107,7 @@ class Conditions(Case):
         self.stops(None, headers=bob, transient=["state-unavailable"])
 
     def test_graphql_and_json_rpc_pay_once(self):
-        graphql, json_rpc = snippets("docs/rpc.md", "GraphQL and JSON-RPC", "json")
+        graphql, json_rpc = snippets("docs/protocols.md", "GraphQL and JSON-RPC", "json")
         self.configure({"rules": [json.loads(graphql) | {"once_per": "body:order"}]})
         request = {"body": {"query": "mutation { pay(card: 1) { status } }", "order": 1}, "path": "/v1/graphql"}
         for status in ("DECLINED", "PAID"):

@@ -57,7 +57,7 @@ class Inbox(QuestionsCase):
             self.assertEqual(payments, [(receipt["id"],)])
 
     def test_under_ask_only_a_request_that_did_nothing_runs_again(self):
-        self.ask_at(f"127.0.0.1:{self.shop_port}", snippet("docs/questions.md", "Calls to your addresses", "toml"))
+        self.ask_at(f"127.0.0.1:{self.shop_port}", snippet("docs/asking.md", "Calls to your addresses", "toml"))
         self.guard(ASK)
         self.check_each_order_is_paid_once(calls_after_lost_response=0)
 
@@ -66,7 +66,7 @@ class Inbox(QuestionsCase):
         self.check_each_order_is_paid_once(calls_after_lost_response=1)
 
     def test_under_acp_the_inbox_removes_the_duplicate(self):
-        self.configure({"rules": [rule(inline("docs/rule-details.md", '"on_ambiguous": "reexecute"'), profile="acp")]})
+        self.configure({"rules": [rule(inline("docs/rules.md", '"on_ambiguous": "reexecute"'), profile="acp")]})
         self.check_each_order_is_paid_once(calls_after_lost_response=1)
 
     def test_the_inbox_removes_the_duplicate_of_an_event(self):
@@ -76,7 +76,7 @@ class Inbox(QuestionsCase):
 
 def answer_done(request):
     question = json.loads(request.body)["data"]
-    answer = json.loads(snippet("docs/questions.md", "The answers", "json"))
+    answer = json.loads(snippet("docs/asking.md", "The answers", "json"))
     return Reply(200, answer | {"key": question["key"], "fence": question["fence"]})
 
 
@@ -89,7 +89,7 @@ class Messages(QuestionsCase):
         replay = self.replays("key", {"order": "order-1"})
         self.assertEqual((replay.status, replay.json()), (201, {"id": 7}))
 
-        shown = json.loads(snippet("docs/questions.md", "The question", "json"))
+        shown = json.loads(snippet("docs/asking.md", "The question", "json"))
         sent = json.loads(endpoint.requests[-1].body)
         self.assertEqual((set(sent), set(sent["data"])), (set(shown), set(shown["data"])))
 

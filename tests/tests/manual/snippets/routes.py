@@ -57,7 +57,7 @@ class Routes(Case):
     def test_only_one_operation_of_a_shared_path_is_guarded(self):
         for text in [
             snippet("docs/filter.md", "match.when", "json"),
-            snippet("docs/rule-details.md", "Guard one operation on a shared path", "json"),
+            snippet("docs/rules.md", "Guard one operation on a shared path", "json"),
         ]:
             self.guard(text)
             self.runs_once("key", {"operationName": "Pay"}, "/graphql")
@@ -75,7 +75,7 @@ class Routes(Case):
             self.runs_once("key", **request)
 
     def test_a_route_names_its_rule(self):
-        routes = snippet("docs/rule-details.md", "Rules by route", "yaml")
+        routes = snippet("docs/rules.md", "Rules by route", "yaml")
         self.configure({"rules": [rule(match={})]}, host=routes + OTHER_ROUTE)
         self.check_paths(["/payments/7"], "/payments-old")
 

@@ -32,12 +32,12 @@ class Keys(Case):
         self.assertNotIn("private-value", shown)
 
     def test_the_dashboard_gets_a_link_for_all_keys_and_one_for_payments(self):
-        self.server.serve(snippet("docs/dashboard.md", "Links from a key", "toml"))
+        self.server.serve(snippet("docs/status.md", "Links from a key", "toml"))
         links = self.server.api("/me").json()["links"]
         self.assertEqual([link.get("rule") for link in links], [None, "payments"])
 
     def test_a_stuck_key_reaches_the_chat_with_a_link(self):
-        settings = snippet("docs/notifications.md", "2. Give its URL to the servers", "toml")
+        settings = snippet("docs/status.md", "Notifications", "toml")
         self.assertIn(snippet("docs/settings.md", "notify_url", "toml"), settings)
         self.assertIn(snippet("docs/settings.md", "dashboard_url", "toml"), settings)
         chat = Service(Reply(200))
@@ -121,7 +121,7 @@ class Access(unittest.TestCase):
 
     def test_a_certificate_turns_on_tls_for_both_listeners(self):
         self.server.certificate("tls", "DNS:latchkey.internal,IP:127.0.0.1")
-        self.server.serve(snippet("docs/access-details.md", "TLS without a proxy", "toml"))
+        self.server.serve(snippet("docs/access.md", "TLS without a proxy", "toml"))
         tls = tls_context(self.server.folder)
         self.assertEqual(self.server.api("/me", headers={"host": "latchkey.internal"}, tls=tls).status, 200)
         until("the server is ready", lambda: call(self.server.port, "GET", "/readyz", tls=tls).status == 200)
@@ -136,7 +136,7 @@ class Access(unittest.TestCase):
 
     def serve_single_sign_on(self):
         provider = IdentityProvider()
-        settings = snippet("docs/access-details.md", "Single sign-on", "toml")
+        settings = snippet("docs/access.md", "Single sign-on", "toml")
         self.assertIn(snippet("docs/settings.md", "admin_oidc_issuer", "toml"), settings)
         self.server.write("latchkey-oidc", LOGIN_KEY.decode())
         self.server.serve(re.sub(r"https://[^/]+", f"http://{provider.address}", settings))

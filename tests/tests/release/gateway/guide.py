@@ -18,7 +18,7 @@ BLOCKS = {
         snippet("docs/kubernetes.md", "1. Create the Secret", "sh"),
         *snippets("docs/kubernetes.md", "4. Connect your gateways", "sh"),
     ],
-    "rotating.md": [snippet("docs/rotating.md", "On Kubernetes", "sh")],
+    "changes.md": [snippet("docs/changes.md", "On Kubernetes", "sh")],
 }
 
 

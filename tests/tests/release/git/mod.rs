@@ -57,7 +57,7 @@ fn new_program(folder: &Path) -> Result<PathBuf> {
     fs::write(folder.join("Cargo.lock"), read("Cargo.lock")?)?;
     fs::write(folder.join("Cargo.toml"), include_str!("shop.toml"))?;
     for (name, code) in [
-        ("client.rs", snippet("docs/outcomes.md", "Rust", "rust")?),
+        ("client.rs", snippet("docs/clients.md", "Rust", "rust")?),
         ("service.rs", snippet("docs/services.md", "2. Do your work inside once", "rust")?),
         (
             "steps.rs",
@@ -70,7 +70,7 @@ fn new_program(folder: &Path) -> Result<PathBuf> {
         )?;
     }
     fs::write(folder.join("shop.rs"), include_str!("shop.rs"))?;
-    let add = snippet("docs/server-details.md", "Libraries for Rust", "sh")?;
+    let add = snippet("docs/install.md", "Libraries for Rust", "sh")?;
     output(shell(&add, folder).env("REPOSITORY", &*REPOSITORY))?;
     let metadata = output(&mut shell(
         "cargo metadata --format-version 1 --filter-platform host-tuple",

@@ -64,7 +64,7 @@ with_sqlite() {
   install_package
   expect_refused_start
   says 'cannot open' sudo latchkey init --store sqlite:state.sqlite
-  follow server-details.md 'Debian and Ubuntu'
+  follow install.md 'Debian and Ubuntu'
   has_receipt 1
   LATCHKEY_ADMIN_TOKEN=$(sudo -u latchkey latchkey token create --name ben --role operator)
   export LATCHKEY_ADMIN_TOKEN
@@ -72,7 +72,7 @@ with_sqlite() {
   sudo systemctl reload latchkey
   says 'Read-only' sudo nsenter --mount --target "$(systemctl show -P MainPID latchkey)" touch /etc/latchkey/server.toml
 
-  # "If the store is damaged" in data-loss.md.
+  # "If the store is damaged" in backups.md.
   follow_with_sudo backups.md 'Back up'
   sudo systemctl stop latchkey
   sudo sh -c 'mv /var/lib/latchkey/state.sqlite* /root'
@@ -105,10 +105,10 @@ with_postgres() {
   PATH=$(echo /usr/lib/postgresql/*/bin):$PATH sh "$PAGES/postgres.sh" ~/postgres tls >~/postgres.log 2>&1 &
   export PGHOST=127.0.0.1 PGUSER=postgres
   eventually pg_isready
-  for step in 'Make a password' 'Create a database' 'Write the settings'; do follow server.md "$step"; done
+  for step in 'Make a password' 'Create a database' 'Write the settings'; do follow go-live.md "$step"; done
   latchkey serve &
   local by_hand=$!
-  follow server.md 'Connect Envoy'
+  follow go-live.md 'Connect Envoy'
   has_receipt 1
   kill $by_hand
   wait $by_hand
@@ -117,20 +117,20 @@ with_postgres() {
   says '--config /etc/latchkey/server.toml' sudo latchkey init --store "$STORE"
   expect_refused_start
   says 'cannot open' sudo latchkey init --config /etc/latchkey/server.toml --store "$STORE"
-  follow server-details.md 'The package with Postgres'
+  follow install.md 'The package with Postgres'
   has_receipt 1
 
   # A second machine's server.
   latchkey serve --listen 127.0.0.1:7080 --metrics-listen 127.0.0.1:7081 --admin-listen 127.0.0.1:7082 &
   local second=$!
   python3 "$PAGES/fixtures/shop/chat.py" &
-  follow_with_sudo checklist.md 'Make a backup'
-  printed checklist.md 'Turn on alerts' | sudo env --chdir /etc/latchkey SLACK_URL=http://127.0.0.1:8099/hook sh -e
+  follow_with_sudo go-live.md 'Make a backup'
+  printed go-live.md 'Turn on alerts' | sudo env --chdir /etc/latchkey SLACK_URL=http://127.0.0.1:8099/hook sh -e
   sudo systemctl restart latchkey
   # The chat hears of one stuck key, among enough good payments.
   for order in $(seq 2 30); do has_receipt "$order"; done
   send stuck 1004 0500
-  eventually eval "$(printed checklist.md 'Check again')"
+  eventually eval "$(printed go-live.md 'Check the setup')"
   kill $second
   wait $second
 

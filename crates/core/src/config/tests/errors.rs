@@ -42,7 +42,7 @@ rules[0].lease_ms: 0 is out of range; it must be from 5000 to 3600000
 rules[0].lease_ms: -1 is invalid. Use a whole number in the field's range, without quotes
 rules[0].lease_ms: 15000 ms is longer than ttl_s (3 s). Decrease lease_ms or increase ttl_s
 rules[0].lease_ms: 15000 ms is too short, because one timeout of the server would end the lease. Use at least 18000 ms, six times state.timeout_ms
-rules[0].held_ttl_s: 60 s is less than ttl_s (86400 s). Held keys must not expire before others
+rules[0].held_ttl_s: 60 s is less than ttl_s (86400 s). Stuck keys must not expire before others
 rules[0].leese_ms: unknown field. Use one of `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `one_at_a_time`, `cooldown_s`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `charset`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
 rules[0].on_ambiguous: "guess" is invalid. Use one of `reexecute`, `ask`, `hold`
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener

@@ -32,7 +32,8 @@ const PRINT_AGAIN: &str =
     "print both stages again with `latchkey envoy-config --for` and `--envoy`, and apply them";
 
 /// What advice about `envoy-config --into` lacks if no file has the listeners.
-const OWN_CONTROL_PLANE: &str = "For listeners from your control plane, see docs/control-plane.md";
+const OWN_CONTROL_PLANE: &str =
+    "For listeners from your control plane, see docs/envoy-files.md#your-own-control-plane";
 
 /// What a running Envoy can still lack although its files have it.
 const FIXED_BY_RESTART: [Lint; 5] = [
@@ -48,12 +49,12 @@ const RESTART_IS_DUE: &str =
 
 const CHANGE_MODE: &str = "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`. \
                            Then apply stage 1, wait for any new pods, and apply stage 2. See \
-                           docs/platforms.md#change-the-mode";
+                           docs/kubernetes.md#change-the-mode";
 
 pub(crate) const HIDDEN_SERVER: &str = "install the servers. If they run, Istio hides them from \
     this pod: add their namespace to the `egress` of the pod's Sidecar, as in `latchkey/*`. With \
     PILOT_FILTER_GATEWAY_CLUSTER_CONFIG, add a VirtualService that names them. See \
-    docs/platforms.md#let-the-pod-see-the-servers";
+    docs/istio.md#let-the-pod-see-the-servers";
 
 pub(crate) fn check<'a>(
     gateway: &'a Gateway<'a>,

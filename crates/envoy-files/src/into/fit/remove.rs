@@ -90,7 +90,7 @@ pub fn remove(
 fn consequences(old: &Source, new: &Source) -> Vec<String> {
     let mut reasons = vec![
         "Once Envoy runs without Latchkey, every retry runs again, also that of a finished \
-         request. Before you deploy, follow docs/removing.md."
+         request. Before you deploy, follow docs/upgrading.md#remove-latchkey."
             .to_owned(),
     ];
     let [before, after] =

@@ -77,9 +77,11 @@ fn advice(
     let migrate = |page| format!("Stored keys depend on it, so follow docs/{page} to change it");
     match field {
         "namespace" if config.namespace != defaults.namespace => {
-            Some(migrate("rule-details.md#changes-of-a-rule"))
+            Some(migrate("changes.md#keep-the-old-keys"))
         }
-        "secrets" if config.secrets != defaults.secrets => Some(migrate("rotating.md")),
+        "secrets" if config.secrets != defaults.secrets => {
+            Some(migrate("changes.md#rotate-the-secret-and-the-token"))
+        }
         "previous_namespace" => {
             Some(format!("Once its keys have expired, {}", reset(field, &Value::Null)))
         }

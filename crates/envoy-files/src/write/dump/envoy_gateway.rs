@@ -180,7 +180,7 @@ fn check_wasm_order(
             return Err(question.error(format!(
                 "Latchkey has to run after `{}`, and that would move your filter `{}` too. If your \
                  filter works there, move it with `filterOrder` in your EnvoyProxy, and run this \
-                 again. See docs/platforms.md#your-own-policies",
+                 again. See docs/envoy-gateway.md#your-own-policies",
                 passed.name(),
                 wasm.name()
             )));

@@ -184,7 +184,7 @@ fn finish(
         let page = if question.platform.is_istio() { "istio" } else { "envoy-gateway" };
         return Err(question.error(format!(
             "{what}, so stage 2 would make guarded requests fail. Finish stage 1, wait for the new \
-             pods, and read one of them. See docs/platforms.md#{page}"
+             pods, and read one of them. See docs/{page}.md#4-add-the-filter"
         )));
     }
     if question.stage.is_none() && needs_new_pod {

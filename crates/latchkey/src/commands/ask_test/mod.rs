@@ -31,7 +31,7 @@ use service::Service;
 
 pub(crate) const HELP: &str = "\
 In --pay, --header, --label and the body, `{{number}}` becomes 15 random digits, and `{{uuid}}` a
-random UUID. Each key gets new values, and its attempts share them. docs/questions.md explains the checks.
+random UUID. Each key gets new values, and its attempts share them.
 
 Exit codes:
   0  all checks have passed

@@ -10,7 +10,7 @@ use crate::environment;
 const SAME_VALUES: &str = "Back it up. Envoy and all servers need these same values";
 
 const OTHER_NAMES: &str = "Back it up, and load it for Envoy. Servers ignore other names, so add a \
-    new secret to their LATCHKEY_SECRET, after a space. See docs/rotating.md";
+    new secret to their LATCHKEY_SECRET, after a space. See docs/changes.md#rotate-the-secret-and-the-token";
 
 /// The file that standard output goes to. A pipe or a terminal has none.
 pub(super) fn file_of_output() -> Option<PathBuf> {

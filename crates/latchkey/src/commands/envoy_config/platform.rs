@@ -41,7 +41,7 @@ pub(super) fn write(mut printed: Output, file: Option<&Path>) -> Output {
         if printed.stdout.is_empty() && files::folder_of_output().is_some() {
             let note = "if you passed `>`, your shell has emptied that file. Use --output instead. \
                         To remove Latchkey without the file, see \
-                        docs/removing.md#envoy-gateway-and-istio";
+                        docs/upgrading.md#envoy-gateway-and-istio";
             printed.stderr += &as_lines(&[note.to_owned()]);
         }
         return printed;

@@ -124,7 +124,7 @@ impl Wanted {
         let how = if kinds == [DoubtKind::StillWorking] { "" } else { "name one key and " };
         let names: Vec<_> = kinds.into_iter().map(DoubtKind::name).collect();
         Ok(Some(format!(
-            "A doubt speaks against this. Nothing was changed. If you are sure, {how}add \
+            "A warning speaks against this. Nothing was changed. If you are sure, {how}add \
              --despite {}.",
             names.join(",")
         )))
@@ -199,7 +199,7 @@ pub(super) fn change_keys(
     let is_selection = keys.len() > 1 || which.keys.is_empty();
     if is_selection && !wanted.fits_selection() {
         let why = "Only --despite still-working takes a selection. Nothing was changed. Read each \
-                   key's doubts with `latchkey keys show`, and name one key at a time.";
+                   key's warnings with `latchkey keys show`, and name one key at a time.";
         return Err(Failure::Usage(why.to_owned()));
     }
     // Without --yes, a person sees the keys before they confirm.

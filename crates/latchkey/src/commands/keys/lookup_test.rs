@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &LookupTestArguments) -> Result<(), Failure> {
     }
     if !arguments.server.json {
         print(
-            "A server would resolve such a key, unless a doubt speaks against it. Nothing was changed.\n",
+            "A server would resolve such a key, unless a warning speaks against it. Nothing was changed.\n",
         );
     }
     Ok(())

@@ -54,7 +54,7 @@ Exit codes:
   3  the server or its store is unavailable (5xx); nothing was changed
   4  a change was sent, and its result is unknown
 
-More, with examples: docs/access-details.md.";
+More, with examples: docs/access.md.";
 
 /// A value of the API by its name, written with `-` or `_`.
 pub(crate) fn named<T: Named + Copy + Send + Sync + 'static>() -> impl TypedValueParser<Value = T> {

@@ -119,7 +119,7 @@ Examples:
   latchkey store check --store sqlite:monday.sqlite
   latchkey store copy --move sqlite:/var/lib/latchkey/state.sqlite redis://127.0.0.1:6379
 
-More: docs/store-details.md.";
+More: docs/stores.md.";
 
 pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
     match command {

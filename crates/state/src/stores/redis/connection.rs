@@ -221,7 +221,7 @@ pub(super) fn forbidden(error: &str) -> Option<StoreError> {
     }
 
     Some(StoreError::Unfit(format!(
-        "Redis: {error}. Allow the commands and keys that docs/store-details.md lists"
+        "Redis: {error}. Allow the commands and keys that docs/stores.md lists"
     )))
 }
 

@@ -72,7 +72,7 @@ fn Results(
 
     let advice = results.iter().any(needs_operator).then(|| view! {
         <p>
-            "A selection never overrides a doubt. Open each of the keys in doubt, and decide it on \
+            "A selection never overrides a warning. Open each key that has a warning, and decide it on \
              its own page."
         </p>
     });

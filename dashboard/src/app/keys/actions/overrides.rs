@@ -24,7 +24,7 @@ pub(super) fn OverrideFields(app: App) -> impl IntoView {
         acting.has_met_new_doubt.get().then(|| {
             view! {
                 <p role="alert" class="notice-title">
-                    "Nothing was changed, because there is a new doubt."
+                    "Nothing was changed, because there is a new warning."
                 </p>
             }
         })
@@ -129,7 +129,7 @@ fn approval_note(app: App, doubt: &Doubt) -> Option<AnyView> {
     }
 
     let text = format!(
-        "{} did not override this doubt. If you do, another operator has to approve your change.",
+        "{} did not override this warning. If you do, another operator has to approve your change.",
         proposal.actor
     );
     Some(view! { <small>{text}</small> }.into_any())

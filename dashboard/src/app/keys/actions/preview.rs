@@ -33,7 +33,7 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
     let intro = is_selection.then(|| {
         view! {
             <p class="faint">
-                "Keys that have a doubt, or changed since you selected them, are skipped."
+                "Keys that have a warning, or changed since you selected them, are skipped."
             </p>
         }
     });

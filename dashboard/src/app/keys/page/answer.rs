@@ -112,7 +112,7 @@ fn listening(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     let text = move || {
         if is_doubt {
             // The page's warning "still working" (a doubt) already says how long to wait.
-            return "The gateway listens for the service's late answer, which decides the key \
+            return "The gateway listens for the service's late response, which decides the key \
                     without you."
                 .to_owned();
         }

@@ -46,7 +46,7 @@ async fn serve() -> Result<(), BoxError> {
 #[tokio::test]
 async fn the_pages_rust_says_not_done_only_for_an_attempt_that_cannot_pay() -> anyhow::Result<()> {
     let handler = snippet("docs/services.md", "2. Do your work inside once", "rust")?;
-    let route = snippet("docs/service-details.md", "Answer Latchkey's questions", "rust")?;
+    let route = snippet("docs/services.md", "Answer Latchkey's questions", "rust")?;
     assert_eq!(handler, include_str!("pay.rs"), "copy the block to pay.rs");
     assert_eq!(route, include_str!("questions.rs"), "copy the block to questions.rs");
 

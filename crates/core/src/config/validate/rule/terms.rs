@@ -26,7 +26,7 @@ pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
     }
     if is_ttl_valid && held_ttl_s < ttl_s {
         rule.at("held_ttl_s").error(format!(
-            "{held_ttl_s} s is less than ttl_s ({ttl_s} s). Held keys must not expire before others"
+            "{held_ttl_s} s is less than ttl_s ({ttl_s} s). Stuck keys must not expire before others"
         ));
     }
 

@@ -460,7 +460,7 @@ fn an_old_versions_observe_mode_entry_without_a_status_becomes_an_ended_unknown_
 
 #[test]
 fn the_reasons_for_an_uncertain_observe_mode_forecast_are_named_as_in_the_docs() {
-    let manual = include_str!("../../../../../../docs/observations.md");
+    let manual = include_str!("../../../../../../docs/observe.md");
     for reason in [CannotTell::HungUp, CannotTell::RetryBudget, CannotTell::ReportLost] {
         assert!(manual.contains(&format!("| `{}` |", reason.name())), "{reason:?}");
     }

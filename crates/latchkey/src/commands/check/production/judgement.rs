@@ -35,7 +35,7 @@ pub(super) const WRITE_TO_DISK: Remedy = Remedy(
     "Run `CONFIG SET appendonly yes appendfsync always` in Redis, and only then put both into its configuration file.",
 );
 pub(super) const ACCEPT_IF_SAFE: Remedy = Remedy(
-    "Pass `--accept durable-store` once you know that a crash or a failover loses no key. See docs/store-details.md.",
+    "Pass `--accept durable-store` once you know that a crash or a failover loses no key. See docs/stores.md.",
 );
 
 pub(super) struct Flaw {

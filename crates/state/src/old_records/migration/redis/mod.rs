@@ -91,7 +91,7 @@ impl RedisStore {
         tracing::warn!(
             keys,
             "migrated the store. The old entries stay as a copy, which is not encrypted: see \
-             docs/store-details.md#the-first-format"
+             docs/stores.md#the-first-format"
         );
         Ok(())
     }
