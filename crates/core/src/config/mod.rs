@@ -108,10 +108,11 @@ pub struct Config {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnUnmatched {
-    /// The request passes unguarded, and the metric `latchkey_unmatched` counts it.
+    /// A request that matches no rule passes unguarded, and the metric `latchkey_unmatched` counts
+    /// it.
     #[default]
     Pass,
-    /// The request is rejected.
+    /// Latchkey rejects a request that matches no rule.
     Reject,
 }
 

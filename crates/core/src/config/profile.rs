@@ -21,13 +21,13 @@ const EVENTS_KEPT_DAYS: u64 = 7;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
-    /// Stripe's API, and libraries that were made for it.
+    /// The profile fits Stripe's API, and libraries made for it.
     Stripe,
-    /// The Agentic Commerce Protocol.
+    /// The profile fits the Agentic Commerce Protocol.
     Acp,
-    /// The Universal Commerce Protocol.
+    /// The profile fits the Universal Commerce Protocol.
     Ucp,
-    /// A sender of events that has no `source`. Events are kept for 7 days.
+    /// The profile fits a sender of events that has no `source`, and keeps events for 7 days.
     Events,
 }
 

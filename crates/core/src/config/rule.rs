@@ -168,13 +168,14 @@ pub struct KeyRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KeyScope {
-    /// Within a client. If the client sends the same key to another endpoint, it gets an error.
+    /// A key is unique within a client, so the same key at another endpoint gets an error.
     #[default]
     Client,
-    /// Within a client, method and path. The same key at another endpoint is another operation.
+    /// A key is unique within a client, method and path, so the same key at another endpoint is
+    /// another operation.
     Endpoint,
-    /// Within a client, method, host, path and query. The query counts as it is written, so another
-    /// order of its parameters is another operation.
+    /// A key is unique within a client, method, host, path and query as written, so reordered query
+    /// parameters make another operation.
     Url,
 }
 
@@ -194,14 +195,16 @@ pub struct ResponseRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum UpstreamKey {
-    /// The upstream key, different for each client, in `Idempotency-Key` and in the rule's own header.
+    /// Your service gets the upstream key, different for each client, in `Idempotency-Key` and in
+    /// the rule's own header.
     #[default]
     Derived,
-    /// The upstream key in `Idempotency-Operation` and in the rule's own header, but never in
-    /// `Idempotency-Key` or `X-Idempotency-Key`. Caddy, Traefik and other Go proxies repeat requests with these.
+    /// Your service gets the upstream key in `Idempotency-Operation` and in the rule's own header,
+    /// but never in `Idempotency-Key` or `X-Idempotency-Key`. Caddy, Traefik and other Go proxies
+    /// repeat requests that have `Idempotency-Key` or `X-Idempotency-Key`.
     Operation,
-    /// The client's own key in its own header. Its `Idempotency-Key` and `Accept-Encoding` pass unchanged, so
-    /// that its signature stays valid.
+    /// Your service gets the client's own key in its own header. The client's `Idempotency-Key` and
+    /// `Accept-Encoding` pass unchanged, so that its signature stays valid.
     Client,
 }
 
@@ -259,13 +262,14 @@ pub struct Login {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MissingClient {
-    /// The request is rejected.
+    /// Latchkey rejects a request without a client's name.
     #[default]
     Reject,
-    /// All callers without a name count as one client. Only a request with the first one's credentials gets
-    /// its response.
+    /// All callers without a name count as one client. An anonymous caller needs the first
+    /// request's credentials to get the stored response.
     Anonymous,
-    /// The request passes unguarded, and its response has `Idempotency-Status: bypassed`.
+    /// A request without a client's name passes unguarded, and its response has
+    /// `Idempotency-Status: bypassed`.
     Bypass,
 }
 
@@ -310,11 +314,11 @@ pub struct OnConflict {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnStateFailure {
-    /// The request is rejected.
+    /// Latchkey rejects the request during the outage.
     #[default]
     Reject,
-    /// The request passes unguarded, and its response has `Idempotency-Status: bypassed`. This needs
-    /// `key.required: false`.
+    /// During the outage, a request passes unguarded, and its response has
+    /// `Idempotency-Status: bypassed`. `on_state_failure: pass` needs `key.required: false`.
     Pass,
 }
 
@@ -323,9 +327,9 @@ pub enum OnStateFailure {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnStoreLoss {
-    /// Requests run. A retry of a key that the store has lost runs again.
+    /// Requests run after a loss of data, so a retry of a key that the store has lost runs again.
     Continue,
-    /// No request runs. Stored responses are still replayed.
+    /// No request runs after a loss of data, but Latchkey still replays stored responses.
     Reject,
 }
 
@@ -345,10 +349,10 @@ pub struct RetryRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum UnkeyedRetries {
-    /// Envoy sends the request once, because a retry without a key can pay twice.
+    /// Envoy sends an unguarded request once, because a retry without a key can pay twice.
     #[default]
     Strip,
-    /// Envoy retries as it would without Latchkey.
+    /// Envoy retries an unguarded request as it would without Latchkey.
     Keep,
 }
 
@@ -372,11 +376,12 @@ pub struct StoreRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AnswerWhen {
-    /// After the response is stored.
+    /// The client gets the response after Latchkey has stored it.
     #[default]
     Stored,
-    /// A success while it is being stored, which saves a round trip. If the gateway dies at that moment,
-    /// the outcome is unknown although the client has its response.
+    /// The client gets a success while Latchkey is still storing it, which saves a round trip. If
+    /// the gateway dies before the success is stored, the outcome is unknown although the client
+    /// has its response.
     AtOnce,
 }
 
@@ -386,10 +391,11 @@ pub enum AnswerWhen {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum NoStore {
-    /// Latchkey stores them like other responses.
+    /// Latchkey stores `no-store` responses like other responses.
     #[default]
     Ignore,
-    /// Latchkey stores only their status and `Location`, so it cannot replay them.
+    /// Latchkey stores only the status and `Location` of a `no-store` response, and cannot replay
+    /// it.
     Tombstone,
 }
 

@@ -24,7 +24,7 @@ const MULTIPART_MAX_BYTES: usize = 4 * 1024 * 1024;
 pub enum Format {
     /// The time stamp, file name and operating system in a gzip header can differ.
     Gzip,
-    /// Boundaries can differ, in every kind of multipart body, and also in nested ones.
+    /// A retry's boundaries can differ, in every kind of multipart body, also a nested one.
     Multipart,
     /// The order and the escapes of fields can differ, in forms of up to 64 KiB.
     Form,

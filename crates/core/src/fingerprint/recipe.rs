@@ -11,15 +11,18 @@ use super::{Format, Implied};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BodyMode {
-    /// By their bytes.
+    /// Latchkey compares bodies by their bytes.
     #[default]
     Raw,
-    /// By their JSON values, so spaces and the order of members can differ. Numbers count as they are
-    /// written. Bodies that are not JSON are compared by their bytes.
+    /// Latchkey compares JSON bodies by their values, so spaces and the order of members can
+    /// differ, but numbers count as they are written. Latchkey compares bodies that are not JSON by
+    /// their bytes.
     Json,
-    /// As `json`, but `1.0` is `1`, and parameters of the content type do not count.
+    /// Latchkey compares bodies as with `json`, but `1.0` is `1`, and parameters of the content
+    /// type do not count.
     JsonValues,
-    /// Only headers count, and for events nothing does. This needs `key.scope: url`.
+    /// Latchkey compares only headers, and for events nothing. `fingerprint.body: ignore` needs
+    /// `key.scope: url`.
     Ignore,
 }
 

@@ -37,14 +37,16 @@ pub fn should_retry(is_retryable: bool) -> impl Iterator<Item = (String, Vec<u8>
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorFormat {
-    /// Problem details (RFC 9457), with `code`, `message` and `error` for libraries that look there.
+    /// Errors are problem details (RFC 9457), with `code`, `message` and `error` for libraries that
+    /// look there.
     #[default]
     Problem,
-    /// `type`, `code` and `message`, as in the Agentic Commerce Protocol.
+    /// Errors have `type`, `code` and `message`, as in the Agentic Commerce Protocol.
     Acp,
-    /// `code` and `content`, as in the Universal Commerce Protocol.
+    /// Errors have `code` and `content`, as in the Universal Commerce Protocol.
     Ucp,
-    /// As `problem`, but always with status 503. Some senders of events take a 4xx for a success.
+    /// Errors look as with `problem`, but always have status 503, because some senders of events
+    /// take a 4xx for a success.
     Events,
 }
 

@@ -46,13 +46,13 @@ impl fmt::Debug for Key {
 pub enum KeySyntax {
     /// The key must be in quotes, as the IETF draft asks (a Structured Field String).
     Strict,
-    /// The key is printable ASCII, with or without quotes: `"a"` and `a` are the same key. Invalid quotes
-    /// are an error.
+    /// The key is printable ASCII, with or without quotes: `"a"` and `a` are the same key, and
+    /// invalid quotes are an error.
     #[default]
     Lenient,
-    /// Printable ASCII, taken as it is: quotes are part of the key.
+    /// The key is printable ASCII, and any quotes are part of the key.
     Opaque,
-    /// As `lenient`, but a key with invalid quotes is taken as it is.
+    /// Latchkey reads keys as with `lenient`, but takes a key with invalid quotes as it is.
     Any,
 }
 

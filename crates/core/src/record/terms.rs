@@ -40,13 +40,14 @@ pub struct Terms {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnAmbiguous {
-    /// The retry runs. Choose this only if your service rolls back, or removes duplicates by the derived
-    /// key.
+    /// A retry after an unknown outcome runs. Choose `reexecute` only if your service rolls back,
+    /// or removes duplicates by the key that Latchkey derives for it.
     Reexecute,
-    /// The server asks your service whether the attempt went through, and follows its answer. Without an
-    /// answer, this works like `hold`. The server's setting `ask` has the address.
+    /// The Latchkey server asks your service, at the URL in the server's setting `ask`, whether the
+    /// attempt went through, and follows the answer. Without an answer from your service, `ask`
+    /// works like `hold`.
     Ask,
-    /// The retry gets 409 until an operator resolves or releases the key.
+    /// A retry after an unknown outcome gets 409 until an operator resolves or releases the key.
     Hold,
 }
 

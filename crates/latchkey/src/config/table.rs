@@ -47,115 +47,118 @@ table! {
         name: "only",
         kind: Kind::Text("PART"),
         default: "",
-        help: "Run only the `state` endpoint or only the `admin` API [default: both]",
+        help: "`only` runs just the `state` endpoint for gateways, or just the `admin` API \
+               [default: both]",
         example: "state",
     };
     LISTEN = Row {
         name: "listen",
         kind: Kind::Text("ADDRESS"),
         default: "127.0.0.1:7070",
-        help: "IP address and port for filters. Port 0 is any free port",
+        help: "`listen` is the IP address and port that gateways call. Port 0 is any free port",
         example: "",
     };
     METRICS_LISTEN = Row {
         name: "metrics_listen",
         kind: Kind::Text("ADDRESS"),
         default: "127.0.0.1:7071",
-        help: "IP address and port for metrics, or `off`",
+        help: "`metrics_listen` is the IP address and port for metrics, or `off`",
         example: "",
     };
     ADMIN_LISTEN = Row {
         name: "admin_listen",
         kind: Kind::Text("ADDRESS"),
         default: "127.0.0.1:7072",
-        help: "IP address and port for the admin API, or `off`",
+        help: "`admin_listen` is the admin API's IP address and port, or `off`",
         example: "",
     };
     ADMIN_BASE_PATH = Row {
         name: "admin_base_path",
         kind: Kind::Text("PATH"),
         default: "",
-        help: "Prefix of the admin API's paths behind a proxy, for example `/latchkey`",
+        help: "`admin_base_path` prefixes the admin API's paths behind a proxy, for example with \
+               `/latchkey`",
         example: "",
     };
     ADMIN_HOSTS = Row {
         name: "admin_hosts",
         kind: Kind::Text("HOSTS"),
         default: "",
-        help: "Host names of the admin API or of a proxy in front, separated by commas",
+        help: "`admin_hosts` lists the host names of the admin API or its proxy, separated by \
+               commas",
         example: "latchkey.bank.example,latchkey.internal",
     };
     ADMIN_TRUSTED_PROXIES = Row {
         name: "admin_trusted_proxies",
         kind: Kind::Text("NETWORKS"),
         default: "",
-        help: "Proxies whose X-Forwarded-For names the client: addresses or networks, separated by \
-               commas",
+        help: "`admin_trusted_proxies` lists proxies whose X-Forwarded-For names the client, as \
+               comma-separated addresses or networks",
         example: "127.0.0.1,127.0.1.0/24",
     };
     ADMIN_READ_ONLY = Row {
         name: "admin_read_only",
         kind: Kind::Boolean,
         default: "false",
-        help: "Reject all changes in the admin API",
+        help: "`admin_read_only` makes the admin API reject all changes",
         example: "",
     };
     ADMIN_ENVIRONMENT = Row {
         name: "admin_environment",
         kind: Kind::Text("NAME"),
         default: "",
-        help: "Name of this deployment, for example `production`",
+        help: "`admin_environment` names this deployment, for example `production`",
         example: "",
     };
     ADMIN_STUCK_AFTER_S = Row {
         name: "admin_stuck_after_s",
         kind: Kind::Seconds,
         default: "300",
-        help: "Requests that run for longer count as stuck",
+        help: "Requests that run longer than `admin_stuck_after_s` count as stuck",
         example: "",
     };
     ADMIN_LINKS = Row {
         name: "admin_links",
         kind: Kind::Text("LINKS"),
         default: "",
-        help: "Links to your tools on each key's page, for example \
-               `Logs=https://logs.example/?q={identity}`, separated by spaces",
+        help: "`admin_links` adds links to your tools to each key's page. Separate links such as \
+               `Logs=https://logs.example/?q={identity}` with spaces",
         example: "",
     };
     ADMIN_REDACT = Row {
         name: "admin_redact",
         kind: Kind::Text("NAMES"),
         default: latchkey_admin_api::REDACTED,
-        help: "Fields of stored bodies that the admin API never shows, separated by commas. Your \
-               list replaces the default",
+        help: "`admin_redact` lists fields of stored bodies that the admin API never shows. Your \
+               comma-separated `admin_redact` replaces the default list",
         example: "account_number,authorization,card,card_number,cvc,cvv,email,iban,number,othr,pan,password,secret,token",
     };
     ADMIN_OIDC_ISSUER = Row {
         name: "admin_oidc_issuer",
         kind: Kind::Text("URL"),
         default: "",
-        help: "OpenID provider for single sign-on in the dashboard",
+        help: "`admin_oidc_issuer` is the OpenID provider for the dashboard's single sign-on",
         example: "https://login.bank.example/realms/staff",
     };
     ADMIN_OIDC_CLIENT_ID = Row {
         name: "admin_oidc_client_id",
         kind: Kind::Text("ID"),
         default: "",
-        help: "This server's client id at the OpenID provider",
+        help: "`admin_oidc_client_id` is Latchkey's client id at the OpenID provider",
         example: "",
     };
     ADMIN_OIDC_CLIENT_SECRET_FILE = Row {
         name: "admin_oidc_client_secret_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "File with the client secret",
+        help: "`admin_oidc_client_secret_file` holds Latchkey's OpenID client secret",
         example: "",
     };
     ADMIN_OIDC_GROUPS = Row {
         name: "admin_oidc_groups",
         kind: Kind::Text("GROUPS"),
         default: "",
-        help: "Groups that may sign in, for example \
+        help: "`admin_oidc_groups` lists the groups that may sign in, for example \
                `payments-oncall=operator+bodies,sre=viewer@cards`",
         example: "",
     };
@@ -163,103 +166,107 @@ table! {
         name: "admin_oidc_ca_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "PEM file with additional CA certificates to trust for the OpenID provider",
+        help: "`admin_oidc_ca_file` holds additional CA certificates (PEM) to trust for the OpenID \
+               provider",
         example: "",
     };
     ASK = Row {
         name: "ask",
         kind: Kind::List("RULE=URL"),
         default: "",
-        help: "Ask this URL about the unknown outcomes of a rule with `on_ambiguous: ask`. \
-               `NAMESPACE/RULE=URL` is for one namespace. Repeatable",
+        help: "`ask` is the URL that the server asks about a rule's unknown outcomes. The rule \
+               needs `on_ambiguous: ask`. `ask` is repeatable, and `NAMESPACE/RULE=URL` limits it \
+               to one namespace",
         example: "payments=https://payments.internal/latchkey",
     };
     ASK_TRIAL = Row {
         name: "ask_trial",
         kind: Kind::List("RULE=URL"),
         default: "",
-        help: "Like `ask`, but answers are only shown, and an operator decides each key. \
-               Repeatable",
+        help: "`ask_trial` works like `ask`, but only shows your service's answers, and an \
+               operator decides each key. `ask_trial` is repeatable",
         example: "refunds=https://payments.internal/latchkey",
     };
     LOOKUP = Row {
         name: "lookup",
         kind: Kind::List("RULE=FILE"),
         default: "",
-        help: "Look the stuck keys of a rule up in your API, as this JSON file says, and resolve \
-               those that are done. Repeatable",
+        help: "`lookup` names a JSON file that says how to find a rule's stuck keys in your API. \
+               The server resolves the keys that a lookup finds done. `lookup` is repeatable",
         example: "payouts=lookup.json",
     };
     ASK_RATE = Row {
         name: "ask_rate",
         kind: Kind::Count,
         default: "50",
-        help: "Maximum number of questions per second to each URL",
+        help: "`ask_rate` limits the server's questions per second to each URL",
         example: "",
     };
     ASK_CA_FILE = Row {
         name: "ask_ca_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "PEM file with additional CA certificates to trust for the URLs in `ask`, \
-               `ask_trial` and `lookup`",
+        help: "`ask_ca_file` holds additional CA certificates (PEM) to trust for the URLs in \
+               `ask`, `ask_trial` and `lookup`",
         example: "",
     };
     NOTIFY_URL = Row {
         name: "notify_url",
         kind: Kind::Text("URL"),
         default: "",
-        help: "URL for notifications, for example a Slack incoming webhook",
+        help: "`notify_url` receives the server's notifications, for example as a Slack incoming \
+               webhook",
         example: "https://chat.example/hooks/abc",
     };
     NOTIFY_CA_FILE = Row {
         name: "notify_ca_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "PEM file with additional CA certificates to trust for `notify_url`",
+        help: "`notify_ca_file` holds additional CA certificates (PEM) to trust for `notify_url`",
         example: "",
     };
     DASHBOARD_URL = Row {
         name: "dashboard_url",
         kind: Kind::Text("URL"),
         default: "",
-        help: "External URL of the dashboard, for the links in notifications",
+        help: "`dashboard_url` is the dashboard's external URL, for links in notifications",
         example: "https://latchkey.bank.example",
     };
     WEBHOOK_SECRET_FILE = Row {
         name: "webhook_secret_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "File with the secret that signs questions and notifications",
+        help: "`webhook_secret_file` holds the secret that signs the server's questions and \
+               notifications",
         example: "",
     };
     AUDIT_RETENTION_DAYS = Row {
         name: "audit_retention_days",
         kind: Kind::Days,
         default: "400",
-        help: "How long the audit log is kept",
+        help: "`audit_retention_days` is how long the server keeps the audit log",
         example: "",
     };
     STATISTICS = Row {
         name: "statistics",
         kind: Kind::Boolean,
         default: "true",
-        help: "Keep statistics by rule and client for 30 days",
+        help: "`statistics` keeps statistics by rule and client for 30 days",
         example: "",
     };
     STORE = Row {
         name: "store",
         kind: Kind::Text("STORE"),
         default: "",
-        help: "The store: sqlite:<file>, postgres://<host>/<database> or rediss://<host> [default: \
-               a SQLite file in the data directory]",
+        help: "`store` says where keys are kept: sqlite:<file>, postgres://<host>/<database> or \
+               rediss://<host> [default: a SQLite file in the data directory]",
         example: "postgres://latchkey@db.internal/latchkey?password_file=/run/secrets/db",
     };
     DATA_DIR = Row {
         name: "data_dir",
         kind: Kind::Text("DIRECTORY"),
         default: "",
-        help: "Directory of the SQLite file [default: $XDG_DATA_HOME/latchkey or \
+        help: "`data_dir` is the SQLite file's directory [default: $XDG_DATA_HOME/latchkey or \
                ~/.local/share/latchkey]",
         example: "",
     };
@@ -267,71 +274,74 @@ table! {
         name: "store_wait_s",
         kind: Kind::Seconds,
         default: "30",
-        help: "How long to wait at the start for a store that is unavailable",
+        help: "`store_wait_s` is how long a starting server waits for an unavailable store",
         example: "",
     };
     STORE_MUST_EXIST = Row {
         name: "store_must_exist",
         kind: Kind::Boolean,
         default: "false",
-        help: "Do not start with a store that is new or empty",
+        help: "`store_must_exist` keeps the server from starting with a new or empty store",
         example: "",
     };
     TOKEN_FILE = Row {
         name: "token_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "File with the token that gateways must send. Operators have tokens of their own",
+        help: "`token_file` holds the token that gateways must send. Operators have tokens of \
+               their own",
         example: "/run/secrets/latchkey-token",
     };
     SECRET_FILE = Row {
         name: "secret_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "File with the gateways' secret, to read and record responses",
+        help: "`secret_file` holds the gateways' secret, with which the server reads and records \
+               responses",
         example: "",
     };
     TLS_CERT_FILE = Row {
         name: "tls_cert_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "Certificate of all listeners, PEM. Turns on TLS",
+        help: "`tls_cert_file` holds the certificate (PEM) of all listeners, and turns on TLS",
         example: "",
     };
     TLS_KEY_FILE = Row {
         name: "tls_key_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "Private key of the certificate, PEM",
+        help: "`tls_key_file` holds the private key (PEM) of `tls_cert_file`",
         example: "",
     };
     GATEWAY_CA_FILE = Row {
         name: "gateway_ca_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "CA for mutual TLS, PEM. Gateways must present a client certificate from this CA",
+        help: "`gateway_ca_file` holds the CA (PEM) for mutual TLS, from which gateways must \
+               present a client certificate",
         example: "",
     };
     LOG = Row {
         name: "log",
         kind: Kind::Text("FILTER"),
         default: "info",
-        help: "Log level, or directives such as `info,latchkey_state=debug`",
+        help: "`log` sets the log level, or directives such as `info,latchkey_state=debug`",
         example: "",
     };
     LOG_FORMAT = Row {
         name: "log_format",
         kind: Kind::Text("FORMAT"),
         default: "text",
-        help: "`text`, or `json` for a JSON object per line",
+        help: "`log_format` is `text`, or `json` for a JSON object per line",
         example: "",
     };
     OUTPUT_FORMAT = Row {
         name: "output_format",
         kind: Kind::Text("FORMAT"),
         default: "auto",
-        help: "Format of the listen addresses on standard output: `text`, `json`, or `auto` for \
-               the logs' format if both go to one place",
+        help: "`output_format` formats the listen addresses on standard output as `text`, `json` \
+               or `auto`. `auto` uses the logs' format if logs and output go to one place",
         example: "",
     };
 }

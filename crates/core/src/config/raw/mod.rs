@@ -29,18 +29,18 @@ pub(super) use rule::{
 #[cfg_attr(feature = "schema", schemars(title = "Latchkey's filter"))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Config {
-    /// The schema's address, for editors. The filter ignores it.
+    /// `$schema` tells editors where the JSON Schema is. The filter ignores `$schema`.
     #[serde(rename = "$schema", default, skip_serializing)]
     #[expect(dead_code, reason = "read by editors")]
     pub(super) schema: Option<String>,
-    /// Keeps the keys of this deployment apart from those of others, so that production and staging can
-    /// share a store. After a change, Latchkey no longer finds the stored keys, unless you set
+    /// `namespace` keeps this deployment's keys apart, so that production and staging can share a
+    /// store. If you change `namespace`, Latchkey no longer finds the stored keys, unless you set
     /// `previous_namespace`.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     #[serde(default = "Config::namespace")]
     pub(super) namespace: String,
-    /// The `namespace` that you had before a change. Latchkey still finds the keys that were stored under
-    /// it.
+    /// `previous_namespace` is your old `namespace`, in which Latchkey still finds the keys from
+    /// before a change.
     ///
     /// ```json
     /// "namespace": "prod",
@@ -48,8 +48,9 @@ pub(super) struct Config {
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) previous_namespace: Option<String>,
-    /// The secrets that protect stored fingerprints and responses, 1 to 8. New keys use the first secret.
-    /// The others only read older keys, so list more than one only while you rotate a secret.
+    /// `secrets` lists 1 to 8 secrets that protect stored fingerprints and responses. New keys use
+    /// the first secret and the others only read older keys, so list several only while you rotate
+    /// a secret.
     ///
     /// ```json
     /// "secrets": [{ "id": "2", "env": "LATCHKEY_SECRET_2" }, { "id": "1", "env": "LATCHKEY_SECRET" }]
@@ -57,28 +58,32 @@ pub(super) struct Config {
     #[cfg_attr(feature = "schema", schemars(length(min = 1, max = CANDIDATES_MAX)))]
     #[serde(default = "Config::secrets")]
     pub(super) secrets: Vec<Secret>,
-    /// How the filter reaches the Latchkey server.
+    /// `state` says how the filter reaches the Latchkey server.
     #[serde(default)]
     pub(super) state: State,
-    /// How much work each of Envoy's worker threads accepts.
+    /// `limits` says how much work each of Envoy's worker threads accepts.
     #[serde(default)]
     pub(super) limits: Limits,
-    /// Whether the rules guard requests, or only observe them. A rule's own `mode` overrides this.
+    /// The top-level `mode` says whether rules guard requests or only observe them, unless a rule
+    /// has its own `mode`.
     #[serde(default)]
     pub(super) mode: RuleMode,
-    /// What happens if no rule matches a request that may change something. That is any method except GET,
-    /// HEAD, OPTIONS, TRACE and CONNECT. Routes with the rule `off` always pass.
+    /// `on_unmatched` says what happens to a request that matches no rule, unless its method is
+    /// GET, HEAD, OPTIONS, TRACE or CONNECT. Envoy routes that name the rule `off` always let
+    /// requests pass.
     #[serde(default)]
     pub(super) on_unmatched: OnUnmatched,
-    /// Whether first responses have `Idempotent-Replayed: false`. Turn this on only if your clients expect
-    /// it, because some client libraries take any response with this header for a replay.
+    /// `mark_first_responses` adds `Idempotent-Replayed: false` to each key's first response. Mark
+    /// first responses only if your clients expect it, because some client libraries take any
+    /// response with `Idempotent-Replayed` for a replay.
     #[serde(default)]
     pub(super) mark_first_responses: bool,
-    /// What starts no request now. Finished keys still replay, and other requests get 503. `latchkey pause`,
-    /// `resume` and `apply` write this field for you.
+    /// `paused` lists the paths and rules that start no request now. During a pause, finished keys
+    /// still replay, and other requests get 503. `latchkey pause`, `resume` and `apply` write
+    /// `paused` for you.
     #[serde(default)]
     pub(super) paused: Paused,
-    /// The rules, 1 to 256. The first rule that matches a request applies.
+    /// `rules` lists 1 to 256 rules. The first rule that matches a request applies.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Rule>", length(min = 1, max = RULES_MAX)))]
     pub(super) rules: Option<Vec<Rule>>,
 }
@@ -88,11 +93,12 @@ pub(super) struct Config {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Paused {
-    /// Paths, written like a rule's `paths`. The pause stops each request that may change something, also
-    /// one without a key or a rule.
+    /// `paused.paths` lists paths, written like a rule's `paths`. A paused path stops each request
+    /// that may change something, even without a key or a rule.
     #[cfg_attr(feature = "schema", schemars(length(max = PATHS_MAX)))]
     pub(super) paths: Vec<String>,
-    /// The names of rules that are about to enforce. The pause stops only the requests that they guard.
+    /// `paused.rules` names rules that are about to enforce, and stops only the requests that those
+    /// rules guard.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = RULES_MAX)))]
     pub(super) rules: Vec<String>,
 }
@@ -102,11 +108,13 @@ pub(super) struct Paused {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Secret {
-    /// The secret's public name. Latchkey stores it with each key, to know which secret the key needs.
+    /// `secrets[].id` is a secret's public name, which Latchkey stores with each key to know which
+    /// secret the key needs.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     pub(super) id: Option<String>,
-    /// The environment variable with the secret, which has at least 16 bytes. Create a secret with
-    /// `openssl rand -hex 32`, and list the variable in the filter's `vm_config.environment_variables`.
+    /// `secrets[].env` names the environment variable with a secret of at least 16 bytes. Create a
+    /// secret with `openssl rand -hex 32`, and list its variable in the filter's
+    /// `vm_config.environment_variables`.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     pub(super) env: Option<String>,
 }
@@ -116,37 +124,41 @@ pub(super) struct Secret {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct State {
-    /// The name of Envoy's cluster of Latchkey servers. The default is `latchkey`.
+    /// `state.cluster` names Envoy's cluster of Latchkey servers, by default `latchkey`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) cluster: Option<String>,
-    /// The environment variable with the token that the server asks for. If you set neither this field nor
-    /// `cluster`, the filter sends the value of `LATCHKEY_TOKEN`, if that variable exists. If you set only
-    /// `cluster`, the filter sends no token.
+    /// `state.token_env` names the environment variable with the token that the Latchkey server
+    /// requires. If you set neither `state.token_env` nor `state.cluster`, the filter sends the
+    /// value of `LATCHKEY_TOKEN`, if that variable exists. If you set only `state.cluster`, the
+    /// filter sends no token.
     ///
     /// ```json
     /// "state": { "cluster": "latchkey_eu", "token_env": "LATCHKEY_TOKEN" }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) token_env: Option<String>,
-    /// Whether the filter starts although the variable in `token_env` is missing. It then sends no token.
+    /// `state.token_optional` lets the filter start, and send no token, if the variable in
+    /// `state.token_env` is missing.
     #[serde(default)]
     pub(super) token_optional: bool,
-    /// How long the filter waits for one call to the server, 10 to 3,000 ms. A client waits for at most
-    /// three calls. If the store is far away, a call that also has to check a retry budget gets twice this
-    /// time.
+    /// `state.timeout_ms` is how long the filter waits for one call to the Latchkey server, 10 to
+    /// 3,000 ms. A client waits for at most three calls to the server. If the store is far away, a
+    /// call that also checks a retry budget gets twice `state.timeout_ms`.
     #[serde(default = "State::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = STATE_TIMEOUT_MIN_MS, max = STATE_TIMEOUT_MAX_MS)))]
     pub(super) timeout_ms: u32,
-    /// Sends the calls to the server over long streams, which is faster than an HTTP request for each call.
-    /// A worker has up to two streams, and each picks its server again every 30 s.
+    /// `state.stream` makes the filter call the Latchkey server over long streams, which is faster
+    /// than an HTTP request for each call. Each Envoy worker has up to two streams, and each stream
+    /// picks its Latchkey server again every 30 s.
     ///
-    /// Where a stream cannot work, as behind a proxy that buffers, the filter uses
-    /// HTTP. Envoy's log says why, once, at the level `info`. The filter tries a stream again within five
-    /// minutes.
+    /// Where a stream to the server cannot work, as behind a proxy that buffers, the filter uses
+    /// HTTP, and tries a stream again within five minutes. Envoy logs once, at the level `info`,
+    /// why the filter cannot stream.
     ///
-    /// Envoy counts a stream as one request, also for the circuit breakers of the cluster. Leave room there
-    /// for three connections and requests per worker. Set this field to `false` if you need Envoy's metrics,
-    /// or a proxy's access log, for each call.
+    /// Envoy counts a stream as one request, also for circuit breakers. In the circuit breakers of
+    /// the Latchkey servers' cluster, leave room for three connections and requests per worker. Set
+    /// `state.stream` to `false` if you need Envoy's metrics, or a proxy's access log, for each
+    /// call to the server.
     #[serde(default = "State::stream")]
     pub(super) stream: bool,
 }
@@ -156,28 +168,32 @@ pub(super) struct State {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Limits {
-    /// How many guarded requests can be in flight, 1 to 65,536. Further requests wait while places
-    /// keep coming free, and otherwise get 503. You need this
-    /// limit because Envoy's connection limits do not count detached requests.
+    /// `limits.executions_max` is how many guarded requests a worker can have in flight, 1 to
+    /// 65,536. Requests over `executions_max` wait while places keep coming free, and otherwise get
+    /// 503. You need `executions_max` because Envoy's connection limits do not count requests that
+    /// the filter sends itself (`detached`).
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTIONS_MAX)))]
     pub(super) executions_max: u32,
-    /// How many bytes of bodies a worker holds in memory, up to 512 MiB. A request whose own body does
-    /// not fit gets 503. A request also reserves the size of its endpoint's recent responses. If that
-    /// does not fit, the request waits for up to 10 s before it runs, and otherwise gets 503.
+    /// `limits.bytes_max` is how many bytes of bodies a worker holds in memory, up to 512 MiB. A
+    /// request whose own body does not fit into `bytes_max` gets 503. A request also reserves
+    /// memory of the size of its endpoint's recent responses, and gets 503 if that memory is not
+    /// free within 10 s.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = BYTES_MAX)))]
     pub(super) bytes_max: u64,
-    /// How many duplicates can wait for an outcome, 0 to 65,536. Further duplicates get 409 at once.
-    /// Waiting duplicates also count towards `executions_max`.
+    /// `limits.waiters_max` is how many duplicates can wait for their first request's outcome, 0 to
+    /// 65,536. Duplicates over `waiters_max` get 409 at once. Waiting duplicates also count towards
+    /// `limits.executions_max`.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = WAITERS_MAX)))]
     pub(super) waiters_max: u32,
-    /// Keeps one client from using up `executions_max` and `bytes_max`. A client can hold this share, 1 to
-    /// 100 %, of what the other clients leave free. Its further requests wait, or get 503. Set it to 100 if all
-    /// requests come from one client.
+    /// `limits.client_percent` is the share, 1 to 100 %, that one client can hold of what other
+    /// clients leave free of `executions_max` and `bytes_max`. Requests over a client's share wait,
+    /// or get 503. Set `client_percent` to 100 if all requests come from one client.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub(super) client_percent: u32,
-    /// How many calls can stay open for a late answer, 0 to 65,536. This limit is for all workers of an
-    /// Envoy together. Further calls end at their timeout. Allow at most half of the calls that the circuit
-    /// breakers of your service's cluster allow, so that new payments have room.
+    /// `limits.listening_max` is how many timed-out calls to your service can stay open for a late
+    /// response, 0 to 65,536, for all workers of an Envoy together. Calls over `listening_max` end
+    /// at their timeout. Set `listening_max` to at most half of the calls that the circuit breakers
+    /// of your service's cluster allow, so that new payments have room.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = EXECUTIONS_MAX)))]
     pub(super) listening_max: u32,
 }

@@ -12,26 +12,34 @@ use crate::http::classify::Word;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Outcomes {
-    /// The request is done, and its order is paid. With this list, a 2xx or 3xx that fits no list leaves its order unknown.
+    /// `outcomes.succeeded` lists responses that mean that the request is done, and its order is
+    /// paid. If a rule has `outcomes.succeeded`, a 2xx or 3xx that fits no list leaves its order
+    /// unknown.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) succeeded: Vec<Value>,
-    /// The request may still succeed. No other request for its order runs until the order is reopened.
+    /// `outcomes.pending` lists responses whose request may still succeed. No other request for a
+    /// pending order runs until you reopen the order.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) pending: Vec<Value>,
-    /// The request has failed, and no money has moved. The same key gets a replay, and another key of the order runs.
+    /// `outcomes.declined` lists responses whose request has failed without moving money. After a
+    /// decline, the same key gets a replay, and another key for the same order runs.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) declined: Vec<Value>,
-    /// Latchkey stores these responses and replays them. Their status says what was done.
+    /// `outcomes.final` lists responses that Latchkey stores and replays, and whose status says
+    /// what was done.
     #[serde(rename = "final")]
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) final_: Vec<Value>,
-    /// Your service did nothing. A retry runs, and so does another key of the order.
+    /// `outcomes.not_done` lists responses that mean that your service did nothing, so a retry or
+    /// another key for the same order runs.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) not_done: Vec<Value>,
-    /// A retry runs. If the status can hide a success, as 503 can, no other request gets the key or its order.
+    /// `outcomes.retryable` lists responses after which a retry runs. If a retryable status can
+    /// hide a success, as 503 can, no other request gets the key or its order.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) retryable: Vec<Value>,
-    /// The outcome is unknown. `on_ambiguous` decides about a retry.
+    /// `outcomes.ambiguous` lists responses that leave the outcome unknown, so `on_ambiguous`
+    /// decides about a retry.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) ambiguous: Vec<Value>,
 }

@@ -13,28 +13,29 @@ use crate::http::retry_after;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Retry {
-    /// How many attempts that may have had an effect a key gets, 1 to 10,000. Rejections such as 401 and
-    /// 429 do not count.
+    /// `retry.attempts_max` limits a key's attempts that may have had an effect, 1 to 10,000.
+    /// Rejections such as 401 and 429 do not count towards `attempts_max`.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = ATTEMPTS_MAX)))]
     pub(in crate::config) attempts_max: u32,
-    /// If your service answers 429 or 503 with `Retry-After`, Latchkey keeps earlier retries of that key
-    /// away from it. This is the longest wait that Latchkey enforces, up to 3,600 s. 0 turns this off.
+    /// `retry.retry_after_max_s` is the longest `Retry-After` that Latchkey enforces, up to
+    /// 3,600 s. If your service answers 429 or 503 with `Retry-After`, Latchkey keeps earlier
+    /// retries of that key away from your service, unless `retry_after_max_s` is 0.
     #[cfg_attr(feature = "schema", schemars(range(max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) retry_after_max_s: u32,
-    /// The `Retry-After` that clients get if your service sends none. It is a random time from 1 to
-    /// `base_s` × 2^attempt seconds, and at most `cap_s`.
+    /// `retry.backoff` sets the `Retry-After` that clients get if your service sends none. The
+    /// backoff is a random time from 1 to `base_s` × 2^attempt seconds, and at most `cap_s`.
     pub(in crate::config) backoff: Backoff,
-    /// Limits how many retries of all clients together reach your service. Within one window, that is
-    /// `ratio` × first attempts + `min_per_s` × `window_s`. Further retries get 503. `null` turns the
-    /// budget off.
+    /// `retry.budget` limits how many retries of all clients together reach your service. Within
+    /// one window, the budget is `ratio` × first attempts + `min_per_s` × `window_s` retries.
+    /// Retries over `retry.budget` get 503, and `null` turns that budget off.
     ///
     /// ```json
     /// "retry": { "budget": { "ratio": 0.2 } }
     /// ```
     pub(in crate::config) budget: Option<RetryBudget>,
-    /// The same kind of limit as `budget`, for each client alone. Further retries get 429. `null` turns the
-    /// budget off. With `client.fixed`, it is off by default, because that client stands for all callers.
-    /// Rules for events keep it.
+    /// `retry.client_budget` works like `retry.budget`, but for each client alone. Retries over
+    /// `client_budget` get 429, and `null` turns that budget off. If all callers are one client
+    /// (`client.fixed`), `client_budget` is off by default, except in rules for events.
     pub(in crate::config) client_budget: Option<RetryBudget>,
 }
 
@@ -43,10 +44,11 @@ pub(in crate::config) struct Retry {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Backoff {
-    /// Where the longest wait starts, 1 to 3,600 s. It doubles with each attempt.
+    /// `retry.backoff.base_s`, 1 to 3,600 s, is the starting value of the longest `Retry-After`,
+    /// which doubles with each attempt.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) base_s: u32,
-    /// The longest wait, from `base_s` to 3,600 s.
+    /// `retry.backoff.cap_s` is the longest backoff, from `base_s` to 3,600 s.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) cap_s: u32,
 }
@@ -57,14 +59,15 @@ pub(in crate::config) struct Backoff {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct RetryBudget {
-    /// How many retries each first attempt earns, 0 to 1, with up to three decimals.
+    /// A retry budget's `ratio` is how many retries each first attempt earns, 0 to 1, with up to
+    /// three decimals.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = RATIO_MAX)))]
     pub(in crate::config) ratio: f64,
-    /// How many retries per second are allowed even without first attempts, 0 to 1,000,000. The default
-    /// is 10 in `budget`, and 1 in `client_budget`.
+    /// `min_per_s` is how many retries per second a budget allows even without first attempts, 0 to
+    /// 1,000,000. `min_per_s` defaults to 10 in `retry.budget`, and to 1 in `retry.client_budget`.
     #[cfg_attr(feature = "schema", schemars(range(max = MIN_PER_S_MAX)))]
     pub(in crate::config) min_per_s: Option<u32>,
-    /// The time over which Latchkey counts, 1 to 3,600 s.
+    /// `window_s` is the time over which a retry budget counts attempts, 1 to 3,600 s.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = WINDOW_MAX_S)))]
     pub(in crate::config) window_s: u32,
 }

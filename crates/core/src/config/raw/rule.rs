@@ -23,14 +23,16 @@ use crate::record::OnAmbiguous;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Rule {
-    /// The name that the dashboard, the metrics and Envoy's routes use for the rule. Each rule needs its
-    /// own name, and `off` is reserved. The default is the rule's `source`, or else `default`. A new name
-    /// does not change which keys are found, but routes and the server's `ask` setting need it too.
+    /// `name` identifies a rule in the dashboard, the metrics and Envoy's routes. Each rule needs
+    /// its own name, and `off` is reserved. `name` defaults to the rule's `source`, or else to
+    /// `default`. A renamed rule still finds its keys, but Envoy's routes and the server's `ask`
+    /// setting need the new name too.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>", extend("not" = { "const": NO_RULE })))]
     pub(in crate::config) name: Option<String>,
-    /// The rule guards each request whose path starts with one of these 1 to 256 prefixes. Write the path
-    /// as the client sends it, before a route rewrites it. `/payments` also matches `/payments/7` and
-    /// `/payments-old`. An entry with `{name}` matches only a whole path, and gives you the part `path:name`.
+    /// `paths` lists 1 to 256 path prefixes whose requests the rule guards. Write each path as the
+    /// client sends it, before a route rewrites it. The prefix `/payments` also matches
+    /// `/payments/7` and `/payments-old`. An entry of `paths` with `{name}` matches only a whole
+    /// path, and lets fields such as `key.parts` read `path:name`.
     ///
     /// ```json
     /// "paths": ["/v1/payments", "/carts/{cart}/complete"]
@@ -38,11 +40,13 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<Path>>", length(min = 1, max = PATHS_MAX)))]
     pub(in crate::config) paths: Option<Vec<String>>,
-    /// Sets the defaults that clients of a well-known API expect. The rule's own fields override them.
+    /// `profile` sets the defaults that clients of a well-known API expect. A rule's own fields
+    /// override its profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) profile: Option<Profile>,
-    /// Sets the defaults for a sender of webhooks, such as where the id of an event is. The rule then needs
-    /// no `client`. The rule's own fields override these defaults.
+    /// `source` sets the defaults for a sender of webhooks, such as where the id of an event is. A
+    /// rule with a `source` needs no `client`. A rule's own fields override the defaults of its
+    /// `source`.
     ///
     /// ```json
     /// "paths": ["/hooks/stripe"],
@@ -50,13 +54,14 @@ pub(in crate::config) struct Rule {
     /// ```
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) source: Option<Source>,
-    /// Whether this rule guards requests, or only observes them. The default is the `mode` of the
-    /// configuration.
+    /// A rule's `mode` says whether the rule guards requests or only observes them, and defaults to
+    /// the top-level `mode`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) mode: Option<RuleMode>,
-    /// Says more exactly than `paths` which requests the rule guards. A request has to match all fields.
-    /// Use at most one of `paths`, `path_prefix`, `path_exact` and `path_regex`. A rule with none of them
-    /// only guards the routes that name it.
+    /// `match` says more exactly than `paths` which requests a rule guards. A request has to fit
+    /// all fields of `match`. Use at most one of `paths`, `path_prefix`, `path_exact` and
+    /// `path_regex` in a rule. A rule without a path only guards the Envoy routes that name the
+    /// rule.
     ///
     /// ```json
     /// "paths": ["/payments"],
@@ -64,12 +69,13 @@ pub(in crate::config) struct Rule {
     /// ```
     #[serde(rename = "match", default)]
     pub(in crate::config) matches: Match,
-    /// Where the idempotency key is, and what it may look like.
+    /// `key` says where the idempotency key is, and what it may look like.
     #[serde(default)]
     pub(in crate::config) key: Key,
-    /// Lets each order of a client succeed only once, even if the client changes its key or sends none. Name
-    /// the order with one part or a list of up to 8, as in `key.parts`. A request without an order gets 400.
-    /// The order is also the label, unless the rule has a `label`.
+    /// `once_per` lets each order of a client succeed only once, even if the client changes its key
+    /// or sends none. In `once_per`, name the order with 1 to 8 parts of the request, as in
+    /// `key.parts`. Under `once_per`, a request without an order gets 400. Operators can find a key
+    /// by its order, unless the rule has a `label`.
     ///
     /// ```json
     /// "once_per": "body:order.id"
@@ -77,9 +83,10 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<OneOrMoreParts>"))]
     pub(in crate::config) once_per: Option<Parts>,
-    /// Names the orders of `once_per`. Rules with the same name share their orders, as card and wallet should.
-    /// Refunds need another name. Each rule with `once_per` needs this field if there are several such rules.
-    /// If you add this field later, the rule still finds its earlier orders.
+    /// `orders` names the set of orders that `once_per` guards. Rules with the same `orders` share
+    /// their orders, as rules for card and wallet payments should, but refunds need another name.
+    /// If several rules have `once_per`, each of them needs `orders`. If you add `orders` later,
+    /// the rule still finds its earlier orders.
     ///
     /// ```json
     /// "once_per": "body:order.id",
@@ -88,9 +95,11 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) orders: Option<String>,
-    /// Keeps the requests of one session from overlapping, for a shop whose cart lives in that session. Name the
-    /// session with one part, which must be secret. The rule then needs no key, `client` or `outcomes`. By default,
-    /// a request waits for 2 s longer than `execute.timeout_ms`. A request without the part passes.
+    /// `one_at_a_time` keeps the requests of one session from overlapping, for a shop whose cart
+    /// lives in that session. In `one_at_a_time`, name one secret part of the request that
+    /// identifies the session, such as a cookie. A rule with `one_at_a_time` needs no key, `client`
+    /// or `outcomes`, and lets requests without a session pass. By default, a request waits for its
+    /// session for 2 s longer than `execute.timeout_ms`.
     ///
     /// ```json
     /// "one_at_a_time": "cookie:sessionid"
@@ -98,9 +107,11 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) one_at_a_time: Option<String>,
-    /// With `one_at_a_time`: how long the session stays taken after a request that may have paid. The default is 60 s.
-    /// Meanwhile, the session's requests under a rule with a cooldown get 409 `idempotency-may-have-paid`. A
-    /// decline, a plain refusal and `not_done` start no cooldown. Write 0 for a step that does not pay.
+    /// `cooldown_s` is how long `one_at_a_time` blocks a shopper's session after a request that may
+    /// have paid, by default 60 s. During a cooldown, the session's requests get 409
+    /// `idempotency-may-have-paid` from each rule that has a cooldown. A decline, a plain refusal
+    /// and the outcome `not_done` start no cooldown. Set `cooldown_s` to 0 for a step that does not
+    /// pay.
     ///
     /// ```json
     /// "one_at_a_time": "cookie:sessionid", "cooldown_s": 0
@@ -108,10 +119,11 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = crate::bounds::COOLDOWN_MAX_S)))]
     pub(in crate::config) cooldown_s: Option<u32>,
-    /// Where your own number for the operation is, such as an order number. Operators can find a key by its
-    /// label. `reference` means the header of that name, or else that field of the body.
-    /// A part such as `body:order.id` or `path:order` means only that place. Latchkey stores the first
-    /// 128 bytes, unencrypted.
+    /// `label` says where a request has your own id for the operation, such as an order number.
+    /// Operators can find a key by its label. A bare name in `label`, such as `reference`, means
+    /// the header of that name, or else that field of the body. A `label` such as `body:order.id`
+    /// or `path:order` means only that place. Latchkey stores a label's first 128 bytes,
+    /// unencrypted.
     ///
     /// ```json
     /// "label": "body:order.id"
@@ -119,38 +131,43 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) label: Option<String>,
-    /// Set this if different operations have the same label on purpose, as the instalments of one order do.
-    /// Latchkey then does not warn an operator that another key has the label of a stuck key.
+    /// Set `label_repeats` if different operations have the same `label` on purpose, as the
+    /// instalments of one order do. With `label_repeats`, Latchkey does not warn an operator that
+    /// another key has the label of a stuck key.
     #[serde(default)]
     pub(in crate::config) label_repeats: bool,
-    /// Where the caller's name is. Each client has its own keys. Use exactly one of `header`, `jwt_claim`,
-    /// `uri_san`, `path` and `fixed`. A name has up to 512 bytes of UTF-8, without control characters.
+    /// `client` says where Latchkey finds the caller's name, so that each client has its own keys.
+    /// In `client`, use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`. A
+    /// client's name has up to 512 bytes of UTF-8, without control characters.
     ///
-    /// Required, unless the rule has `one_at_a_time` or a `source`. A source implies one client with the source's name, such as
+    /// A rule needs `client`, unless it has `one_at_a_time` or a `source`. A `source`, which names
+    /// a sender of webhooks, implies one client of that name, such as
     /// `{ "fixed": "stripe-events" }`.
     ///
     /// ```json
     /// "client": { "jwt_claim": "sub" }
     /// ```
     pub(in crate::config) client: Option<Client>,
-    /// Whether callers without authentication can reach this rule, as with webhooks. With `true`,
-    /// `stranger_keys_max` limits all keys that your service has not confirmed. With `false`, it limits
-    /// none. By default, Latchkey decides from `client`, `profile` and `source`.
+    /// `open_to_strangers` says whether callers without authentication can reach a rule, as with
+    /// webhooks. If `open_to_strangers` is `true`, `stranger_keys_max` limits all keys that your
+    /// service has not confirmed, and if it is `false`, none. By default, Latchkey derives
+    /// `open_to_strangers` from `client`, `profile` and `source`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) open_to_strangers: Option<bool>,
-    /// Keeps forged requests from filling the store. Of callers without authentication, the rule keeps this
-    /// many refused keys, this many failed keys and this many held keys. Use 1 to 100,000. The default is
-    /// 10,000.
+    /// `stranger_keys_max` keeps forged requests from filling the store. For callers without
+    /// authentication, a rule keeps up to `stranger_keys_max` keys of each kind: refused, failed
+    /// and stuck. `stranger_keys_max` is 1 to 100,000, by default 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = crate::retention::strangers::KEYS_MAX_LIMIT)))]
     pub(in crate::config) stranger_keys_max: Option<u32>,
-    /// What a retry must have in common with the first request. By default, that is the method, host, path,
-    /// query, content type, content encoding and body, [and some headers](keys.md#headers-that-a-retry-repeats).
+    /// `fingerprint` says what a retry must have in common with the first request. By default, a
+    /// retry must repeat the method, host, path, query, content type, content encoding and body,
+    /// [and some headers](keys.md#headers-that-a-retry-repeats).
     #[serde(default)]
     pub(in crate::config) fingerprint: Fingerprint,
-    /// The encoding of a request's or a response's body that declares none, such as `windows-1252` or
-    /// `shift_jis`. The default is `utf-8`. It decides which names a body has, so keep its old value in
-    /// `previous` if you change it.
+    /// `charset` is the encoding, such as `windows-1252` or `shift_jis`, of a request or response
+    /// body that declares none. `charset` defaults to `utf-8`. If you change `charset`, keep its
+    /// old value in `previous`, because the encoding decides which names Latchkey reads in a body.
     ///
     /// ```json
     /// "charset": "windows-1252"
@@ -158,12 +175,14 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) charset: Option<String>,
-    /// Lets the rule find the keys that it stored before you changed it. Each entry has the old values of
-    /// the fields that you changed: `namespace`, `profile`, `source`, `key`, `once_per`, `orders`, `client`, `charset` or
-    /// `fingerprint`.
-    /// Copy each of these fields as a whole, and write `null` for a field that the rule did not have.
+    /// `previous` lets a rule find the keys that it stored before you changed the rule. Each entry
+    /// of `previous` has the old values of the fields that you changed: `namespace`, `profile`,
+    /// `source`, `key`, `once_per`, `orders`, `client`, `charset` or `fingerprint`. Copy each
+    /// changed field into `previous` as a whole, and write `null` for a field that the rule did not
+    /// have.
     ///
-    /// Put the latest change first. A rule can have 7 entries, or 3 together with `previous_namespace` or `orders`.
+    /// Put the latest change first in `previous`. `previous` can have 7 entries, or 3 together with
+    /// `previous_namespace` or `orders`.
     ///
     /// ```json
     /// "client": { "header": "x-tenant", "realm": "renamed" },
@@ -172,78 +191,86 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schema", schemars(length(max = PREVIOUS_MAX)))]
     pub(in crate::config) previous: Vec<Previous>,
-    /// How a request gets to your service. The default is `{ "direct": true }`.
-    /// `latchkey envoy-config --into` chooses a way that fits your routes.
+    /// `execute` says how a request gets to your service, and defaults to `{ "direct": true }`.
+    /// `latchkey envoy-config --into` chooses an `execute` that fits your routes.
     #[serde(default)]
     pub(in crate::config) execute: Execute,
-    /// If a gateway dies, its running keys stay blocked for this long. A gateway renews its leases, so this
-    /// does not limit how long a request takes. Use 5,000 to 3,600,000 ms, and at least six times
-    /// `state.timeout_ms`.
+    /// `lease_ms` is how long a gateway's running keys stay blocked if the gateway dies. A gateway
+    /// renews its leases, so `lease_ms` does not limit how long a request takes. Set `lease_ms` to
+    /// between 5,000 and 3,600,000 ms, and to at least six times `state.timeout_ms`.
     #[serde(default = "Rule::lease_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = LEASE_MIN_MS, max = LEASE_MAX_MS)))]
     pub(in crate::config) lease_ms: u64,
-    /// How long a key is kept after its last change, in seconds. A retry after this time runs again. Use at
-    /// least as long as `lease_ms`, and at most 90 days. The default is one day, or 30 days with `once_per`.
+    /// `ttl_s` is how many seconds Latchkey keeps a key after its last change. A retry after
+    /// `ttl_s` runs again. `ttl_s` must be at least as long as `lease_ms`, and at most 90 days.
+    /// `ttl_s` defaults to one day, or to 30 days with `once_per`.
     #[serde(default = "Rule::ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) ttl_s: u64,
-    /// How long a stuck or resolved key is kept, in seconds. Use at least `ttl_s`, and at most 90 days. The
-    /// default is 30 days.
+    /// `held_ttl_s` is how many seconds Latchkey keeps a stuck or resolved key, by default 30 days.
+    /// `held_ttl_s` must be at least `ttl_s`, and at most 90 days.
     #[serde(default = "Rule::held_ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) held_ttl_s: u64,
-    /// What a duplicate gets while the first request is still running. Use either `reject` or `wait`. The
-    /// default is `wait`.
+    /// `on_conflict` says what a duplicate gets while the first request is still running: either
+    /// `reject`, or by default `wait`.
     ///
     /// ```json
     /// "on_conflict": { "reject": {} }
     /// ```
     #[serde(default)]
     pub(in crate::config) on_conflict: OnConflict,
-    /// What a client gets if it uses a key again for a different request.
+    /// `on_mismatch` says what a client gets if it uses a key again for a different request.
     #[serde(default)]
     pub(in crate::config) on_mismatch: OnMismatch,
-    /// What a retry does if nobody knows whether the last attempt went through, as after a timeout. With
-    /// `ask`, `held_ttl_s` must be at least an hour longer than `execute.listen_ms`.
+    /// `on_ambiguous` says what a retry does if nobody knows whether the last attempt went through,
+    /// as after a timeout. If `on_ambiguous` is `ask`, `held_ttl_s` must be at least an hour longer
+    /// than `execute.listen_ms`.
     #[serde(default = "Rule::on_ambiguous")]
     pub(in crate::config) on_ambiguous: OnAmbiguous,
-    /// Whether a second operator has to approve each release, resolve and delete of the rule's keys. If you
-    /// turn this on, existing keys without a result get the setting with their next retry.
+    /// `second_person` makes a second operator approve each release, resolve and delete of the
+    /// rule's keys. If you turn `second_person` on, it applies to an existing key without a result
+    /// from that key's next retry.
     #[serde(default)]
     pub(in crate::config) second_person: bool,
-    /// What happens to a request while the Latchkey server or its store is unavailable.
+    /// `on_state_failure` says what happens to a request while the Latchkey server or its store is
+    /// unavailable.
     #[serde(default)]
     pub(in crate::config) on_state_failure: OnStateFailure,
-    /// What happens after the store has lost data, until an operator acknowledges the loss. The default is
-    /// `reject`, which costs each guarded request one more round trip to the store. It is `continue` for a
-    /// rule that accepts repeats anyway: with `reexecute`, `on_state_failure: pass` or `one_at_a_time`.
+    /// `on_store_loss` says what happens after the store has lost data, until an operator
+    /// acknowledges the loss. `on_store_loss` defaults to `reject`, which costs each guarded
+    /// request one more round trip to the store. `on_store_loss` defaults to `continue` if a rule
+    /// accepts repeats anyway, with `on_ambiguous: reexecute`, `on_state_failure: pass` or
+    /// `one_at_a_time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) on_store_loss: Option<OnStoreLoss>,
-    /// Says what the responses of your service mean. Each list takes statuses from 200 to 599, and conditions on
-    /// `status`, `header:NAME` and `body:FIELD`. A condition outranks a bare status. The lists do not
-    /// apply to Envoy's own responses.
+    /// `outcomes` says what the responses of your service mean. Each list in `outcomes` takes
+    /// statuses from 200 to 599, and conditions on `status`, `header:NAME` and `body:FIELD`. In
+    /// `outcomes`, a condition outranks a bare status. `outcomes` does not apply to Envoy's own
+    /// responses.
     ///
     /// ```json
     /// "outcomes": { "succeeded": [{ "body:result": "Paid" }], "declined": [{ "body:result": "Refused" }], "not_done": [503] }
     /// ```
     #[serde(default)]
     pub(in crate::config) outcomes: Outcomes,
-    /// The largest request body, up to 32 MiB. Larger requests get 413. Keep the listener's
-    /// `per_connection_buffer_limit_bytes` above this size.
+    /// `request_body_max_bytes` limits a request's body, up to 32 MiB, and larger requests get 413.
+    /// Keep the Envoy listener's `per_connection_buffer_limit_bytes` above
+    /// `request_body_max_bytes`.
     #[serde(default = "Rule::request_body_max_bytes")]
     #[cfg_attr(feature = "schema", schemars(range(max = REQUEST_BODY_MAX_BYTES)))]
     pub(in crate::config) request_body_max_bytes: u32,
-    /// What Latchkey's own responses look like.
+    /// `responses` says what Latchkey's own responses look like.
     #[serde(default)]
     pub(in crate::config) responses: Responses,
-    /// What Latchkey stores of a request and its response.
+    /// `store` says what Latchkey stores of a request and its response.
     #[serde(default)]
     pub(in crate::config) store: Store,
-    /// How often and how soon a request can run again after a failure.
+    /// `retry` says how often and how soon a request can run again after a failure.
     #[serde(default)]
     pub(in crate::config) retry: Retry,
-    /// Whether a route's `retry_policy` still applies to requests that pass this rule unguarded, such as
-    /// those without a key.
+    /// `unkeyed_retries` says whether an Envoy route's `retry_policy` still applies to requests
+    /// that pass the rule unguarded, such as those without a key.
     #[serde(default)]
     pub(in crate::config) unkeyed_retries: UnkeyedRetries,
 }
@@ -285,36 +312,39 @@ pub(in crate::config) struct Previous {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = at_most_one_path())))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Match {
-    /// The methods to guard, in capitals. CONNECT, OPTIONS and TRACE cannot be guarded.
+    /// `match.methods` lists the methods to guard, in capitals, by default POST and PATCH. Latchkey
+    /// cannot guard CONNECT, OPTIONS and TRACE.
     ///
-    /// The default is POST and PATCH. Without this field, the rule also guards a PUT or DELETE that has a key
-    /// and matches no other rule, unless the rule is for orders, sessions or events, or makes its keys
-    /// from a whole body, a path or a cookie.
+    /// Without `match.methods`, a rule also guards a PUT or DELETE that has a key and matches no
+    /// other rule. A rule for orders, sessions or events, or with keys from a whole body, a path or
+    /// a cookie, guards no PUT or DELETE by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<Method>>", length(min = 1, max = METHODS_MAX)))]
     pub(in crate::config) methods: Option<Vec<String>>,
-    /// Up to 64 hosts, without ports. `*.example` matches all subdomains, but not `example` itself. An
-    /// empty list matches all hosts.
+    /// `match.hosts` lists up to 64 hosts, without ports, and matches all hosts if it is empty. The
+    /// host `*.example` matches all subdomains, but not `example` itself.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HOSTS_MAX)))]
     pub(in crate::config) hosts: Vec<String>,
-    /// The path starts with this text. It means the same as `paths` with one entry.
+    /// `match.path_prefix` is the text that a request's path must start with, like `paths` with one
+    /// entry.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Path>"))]
     pub(in crate::config) path_prefix: Option<String>,
-    /// The path, without its query, equals this text.
+    /// `match.path_exact` is the text that a request's path, without its query, must equal.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Path>"))]
     pub(in crate::config) path_exact: Option<String>,
-    /// The whole path, without its query, matches this regular expression. It can have 1,024 bytes, and no
-    /// look-around or back-references. A group such as `(?P<id>[^/]+)` gives you the part `path:id`.
+    /// `match.path_regex` is a regular expression that the whole path, without its query, must
+    /// match. `path_regex` can have 1,024 bytes, and no look-around or back-references. A group in
+    /// `path_regex` such as `(?P<id>[^/]+)` lets fields such as `key.parts` read `path:id`.
     ///
     /// ```json
     /// "match": { "path_regex": "/orders/[^/]+/pay" }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Pattern>"))]
     pub(in crate::config) path_regex: Option<String>,
-    /// Whether `/Payments` counts as `/payments`. Many frameworks treat both as one path.
+    /// `match.ignore_case` makes `/Payments` count as `/payments`, as many frameworks do.
     pub(in crate::config) ignore_case: bool,
-    /// A condition on the request, for a path that several operations share. A request that does not fit goes to
-    /// the next rule that matches, or else passes.
+    /// `match.when` is a condition on the request, for a path that several operations share. A
+    /// request that does not fit `match.when` goes to the next rule that matches, or else passes.
     ///
     /// ```json
     /// "paths": ["/graphql"],
@@ -330,28 +360,29 @@ pub(in crate::config) struct Match {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Key {
-    /// The header that has the key. The default is `idempotency-key`.
+    /// `key.header` names the header that has the key, by default `idempotency-key`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Header>"))]
     pub(in crate::config) header: Option<String>,
-    /// Other headers that can have the key instead of `header`. A request may have each of these
-    /// headers once. If it has several, they must have the same key.
+    /// `key.also` lists other headers that can have the key instead of `key.header`. A request may
+    /// have each key header once, and all of them must have the same key.
     ///
     /// ```json
     /// "key": { "also": ["x-idempotency-key"] }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
     pub(in crate::config) also: Vec<String>,
-    /// The field of a JSON, form or multipart body that has the key, instead of a header. `data.id` is the
-    /// member `id` of `data`. Numbers count as they are written, so `1.0` is not `1`. The filter then
-    /// buffers every request that matches the rule, and rejects bodies that it cannot read.
+    /// `key.body` names the field of a JSON, form or multipart body that has the key, instead of a
+    /// header. In `key.body`, `data.id` is the member `id` of `data`, and numbers count as they are
+    /// written, so `1.0` is not `1`. With `key.body`, the filter buffers every request that matches
+    /// the rule, and rejects bodies that it cannot read.
     ///
     /// ```json
     /// "key": { "body": "data.id" }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) body: Option<String>,
-    /// The query parameter that has the key, instead of a header. Do not escape its name. Your service gets
-    /// the query unchanged.
+    /// `key.query` is the unescaped name of the query parameter that has the key, instead of a
+    /// header. With `key.query`, your service gets the query unchanged.
     ///
     /// ```json
     /// "key": { "query": "requestid" }
@@ -359,39 +390,42 @@ pub(in crate::config) struct Key {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) query: Option<String>,
-    /// Builds the key from up to 8 values, instead of one header. A part is `header:NAME`, `cookie:NAME`,
-    /// `query:NAME`, `path:NAME` or `body:FIELD`. `body` is the whole body, and any other bare word is a header.
-    /// Put the id that operators search for last. A request that lacks a part has no key.
+    /// `key.parts` builds the key from up to 8 parts of a request, instead of one header. A part is
+    /// `header:NAME`, `cookie:NAME`, `query:NAME`, `path:NAME` or `body:FIELD`. The part `body` is
+    /// the whole body, and any other bare word is a header. Put the id that operators search for
+    /// last in `key.parts`. A request that lacks one of `key.parts` has no key.
     ///
     /// ```json
     /// "key": { "parts": ["x-depot", "body:event.id"] }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = PARTS_MAX)))]
     pub(in crate::config) parts: Vec<String>,
-    /// Up to 8 other lists of parts, for a sender whose requests come in several forms. If a request lacks
-    /// one of `parts`, Latchkey uses the first of these lists for which the request has every part. Two
-    /// lists that yield the same values yield the same key.
+    /// `key.fallback` has up to 8 alternatives to `key.parts`, for a sender whose requests come in
+    /// several forms. If a request lacks one of `key.parts`, Latchkey uses the first list in
+    /// `key.fallback` for which the request has every part. Two lists of parts that yield the same
+    /// values yield the same key.
     ///
     /// ```json
     /// "key": { "parts": ["x-event-id"], "fallback": [["body:event.id"]] }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Vec<Name>>", length(max = PARTS_MAX)))]
     pub(in crate::config) fallback: Vec<Vec<String>>,
-    /// Where a key has to be unique.
+    /// `key.scope` says where a key has to be unique.
     pub(in crate::config) scope: KeyScope,
-    /// With `true`, a request without a key gets 400. With `false`, it passes unguarded, unless the rule
-    /// has `once_per`.
+    /// If `key.required` is `true`, a request without a key gets 400. If `key.required` is `false`,
+    /// a request without a key passes unguarded, unless the rule has `once_per`.
     pub(in crate::config) required: bool,
-    /// How Latchkey treats quotes around a key.
+    /// `key.syntax` says how Latchkey treats quotes around a key.
     pub(in crate::config) syntax: KeySyntax,
-    /// The longest key, without its quotes, 1 to 1,024 bytes.
+    /// `key.length_max` limits a key's length without its quotes, 1 to 1,024 bytes.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = KEY_LENGTH_MAX_BYTES)))]
     pub(in crate::config) length_max: usize,
-    /// Which key your service gets. The upstream key is made from the client's name and its key, so two
-    /// clients never have the same one.
+    /// `key.upstream` says which key your service gets. Latchkey makes the upstream key from the
+    /// client's name and the client's key, so two clients never have the same upstream key.
     ///
-    /// The default is `derived`. Under `hold`, it is `operation` for a request without a body, which a proxy
-    /// behind Envoy would otherwise repeat.
+    /// `key.upstream` defaults to `derived`. If unknown outcomes block retries
+    /// (`on_ambiguous: hold`), `key.upstream` defaults to `operation` for a request without a body,
+    /// which a proxy behind Envoy would otherwise repeat.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::config) upstream: Option<UpstreamKey>,
 }
@@ -402,55 +436,62 @@ pub(in crate::config) struct Key {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_name())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Client {
-    /// The header that has the client's name. An authentication filter before Latchkey must overwrite any
-    /// value that the client has sent. `ext_authz` can do that, and so can `jwt_authn` with
-    /// `claim_to_headers`.
+    /// `client.header` names the header that has the client's name. An authentication filter before
+    /// Latchkey, such as `ext_authz`, or `jwt_authn` with `claim_to_headers`, must overwrite any
+    /// value that the client has sent in the header that `client.header` names.
     ///
     /// ```json
     /// "client": { "header": "x-client-id" }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Header>"))]
     pub(in crate::config) header: Option<String>,
-    /// The claim that has the client's name, in the token that Envoy's `jwt_authn` has verified. The claim
-    /// must be a string.
+    /// `client.jwt_claim` names the claim that has the client's name, as a string, in the token
+    /// that Envoy's `jwt_authn` has verified.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) jwt_claim: Option<String>,
-    /// The value of `payload_in_metadata` in your provider of `jwt_authn`. The default is `jwt_payload`.
+    /// `client.jwt_payload` is the value of `payload_in_metadata` in your provider of `jwt_authn`,
+    /// by default `jwt_payload`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) jwt_payload: Option<String>,
-    /// With `true`, the client's name is the first URI in its TLS certificate. Envoy must require and
-    /// verify certificates.
+    /// If `client.uri_san` is `true`, the client's name is the first URI in its TLS certificate.
+    /// For `uri_san`, Envoy must require and verify client certificates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) uri_san: bool,
-    /// The path at which your service says who calls, as the service itself spells it. The gateway calls it
-    /// with the request's credentials, and remembers the name for a minute.
+    /// `client.path` is the path at which your service says who the caller is, as the service
+    /// itself spells that path. The gateway calls `client.path` with the request's credentials, and
+    /// remembers the client's name for a minute.
     ///
     /// ```json
     /// "client": { "path": "/me", "field": "id" }
     /// ```
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) path: Option<String>,
-    /// With `path`: the field of the JSON answer that has the client's name, such as `record.id`. It must be
-    /// a text or a whole number above 0, and differ for any two callers.
+    /// `client.field` says where the JSON response of `client.path` has the client's name, such as
+    /// `record.id`. The value at `client.field` must be a text or a whole number above 0, and
+    /// differ for any two callers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) field: Option<String>,
-    /// With `path`: `GET` or `POST`. The default is `GET`.
+    /// `client.method` is the method for calling `client.path`: `POST`, or by default `GET`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) method: Option<String>,
-    /// With `path`: the host of the call, if your route rewrites it. The default is the request's own.
+    /// `client.host` is the host for calling `client.path`, if your route rewrites the host.
+    /// `client.host` defaults to the request's own host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) host: Option<String>,
-    /// Treats all callers as one client with this name. They share their keys, and only a request with the
-    /// first one's credentials gets its response.
+    /// `client.fixed` treats all callers as one client with the name that you give. Callers of a
+    /// fixed client share their keys, and only a request with the first request's credentials gets
+    /// the stored response.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) fixed: Option<String>,
-    /// Keeps this rule's clients apart from clients of the same name in other rules. With the realm
-    /// `partners`, the client `acme` becomes `partners:acme`. A `client` without a realm rejects names that
-    /// start with `partners:`, also in `previous`. A realm cannot contain `:`.
+    /// `client.realm` keeps a rule's clients apart from clients of the same name in other rules.
+    /// With the realm `partners`, the client `acme` becomes `partners:acme`. If the realm
+    /// `partners` exists, a `client` without a realm rejects names that start with `partners:`,
+    /// also in `previous`. A realm cannot contain `:`.
     ///
-    /// A new realm hides the keys that were stored before it, unless `previous` has the old `client`.
+    /// A new realm hides the keys that were stored before it, unless `previous` has the old
+    /// `client`.
     ///
     /// ```json
     /// "client": { "jwt_claim": "sub", "realm": "partners" }
@@ -458,8 +499,8 @@ pub(in crate::config) struct Client {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) realm: Option<String>,
-    /// What happens to a request without a client's name. The default is `reject`. This field does not work
-    /// with `fixed` or `path`.
+    /// `client.missing` says what happens to a request without a client's name, by default
+    /// `reject`. `client.missing` does not work with `client.fixed` or `client.path`.
     pub(in crate::config) missing: Option<MissingClient>,
 }
 
@@ -469,50 +510,54 @@ pub(in crate::config) struct Client {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Fingerprint {
-    /// How Latchkey compares bodies. A body counts as JSON if its type is `application/json` or ends in
-    /// `+json`, and it has at most 1 MiB, 100,000 values and 64 levels. It must have no content encoding,
-    /// duplicate names or lone surrogates.
+    /// `fingerprint.body` says how Latchkey compares a retry's body with the first request's. A
+    /// body counts as JSON if its type is `application/json` or ends in `+json`, and it has at most
+    /// 1 MiB, 100,000 values and 64 levels. To count as JSON, a body must also have no content
+    /// encoding, duplicate names or lone surrogates.
     pub(in crate::config) body: BodyMode,
-    /// Up to 32 headers that a retry must repeat with the same values. `cookie:NAME` is one cookie.
-    /// A credential in this list replaces those that a fixed or anonymous client compares by default.
+    /// `fingerprint.headers` lists up to 32 headers, or cookies as `cookie:NAME`, that a retry must
+    /// repeat with the same values. A credential in `fingerprint.headers` replaces the credentials
+    /// that Latchkey compares by default for a fixed or anonymous client.
     ///
     /// ```json
     /// "fingerprint": { "headers": ["x-api-version"] }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<HeaderOrCookie>", length(max = HEADERS_MAX)))]
     pub(in crate::config) headers: Vec<String>,
-    /// Up to 32 query parameters that can differ in a retry, such as signatures and timestamps. Do not
-    /// escape their names.
+    /// `fingerprint.query_exclude` lists the unescaped names of up to 32 query parameters that can
+    /// differ in a retry, such as signatures and timestamps.
     ///
     /// ```json
     /// "fingerprint": { "query_exclude": ["signature", "timestamp"] }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HEADERS_MAX)))]
     pub(in crate::config) query_exclude: Vec<String>,
-    /// Whether a retry must go to the same host.
+    /// `fingerprint.host` says whether a retry must go to the same host.
     pub(in crate::config) host: HostMode,
-    /// Up to 32 fields of the body that can differ in a retry. `meta.sentAt` is the member `sentAt` of
-    /// `meta`. If `meta` or the body itself is an array, the name applies to each item.
+    /// `fingerprint.body_exclude` lists up to 32 fields of the body that can differ in a retry. In
+    /// `body_exclude`, `meta.sentAt` is the member `sentAt` of `meta`, and applies to each item if
+    /// `meta` or the body itself is an array.
     ///
-    /// For JSON, also set `body` to `json` or `json_values`. For forms, add `form` to `normalize`, and
-    /// `multipart` for forms with uploads.
+    /// To exclude JSON fields, also set `fingerprint.body` to `json` or `json_values`. To exclude
+    /// form fields, add `form` to `fingerprint.normalize`, and `multipart` for forms with uploads.
     ///
     /// ```json
     /// "fingerprint": { "body": "json", "body_exclude": ["meta.sentAt"] }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HEADERS_MAX)))]
     pub(in crate::config) body_exclude: Vec<String>,
-    /// Formats whose bytes can differ in a retry, although their content is the same. The default is
-    /// `["multipart"]`.
+    /// `fingerprint.normalize` lists formats whose bytes can differ in a retry with the same
+    /// content, by default `["multipart"]`.
     ///
     /// ```json
     /// "fingerprint": { "normalize": ["form", "multipart"] }
     /// ```
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::config) normalize: Option<Vec<Format>>,
-    /// The settings of `fingerprint` that you had before a change, so that retries of older keys still
-    /// match. An entry takes the same fields as `fingerprint`, except `previous`. The number of
-    /// fingerprints times the number of `secrets` can be at most 8.
+    /// `fingerprint.previous` lists your earlier settings of `fingerprint`, so that retries of
+    /// older keys still match. An entry of `fingerprint.previous` takes the same fields as
+    /// `fingerprint`, except `previous`. A rule's number of fingerprints times the number of
+    /// `secrets` can be at most 8.
     ///
     /// ```json
     /// "fingerprint": { "body": "json", "previous": [{ "body": "raw" }] }
@@ -551,41 +596,48 @@ pub(in crate::config) struct Recipe {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_way())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Execute {
-    /// Who sends the request to your service. `attached` takes no other field of `execute`.
+    /// `execute.mode` says who sends the request to your service. The mode `attached` takes no
+    /// other field of `execute`.
     #[serde(default)]
     pub(in crate::config) mode: Mode,
-    /// Sends the request through an internal listener, which has your remaining filters and routes. This is
-    /// the name of the cluster that leads to that listener.
+    /// `execute.cluster` names the cluster through which Latchkey sends requests to an internal
+    /// listener, which has your remaining filters and routes.
     ///
-    /// The listener must add `x-latchkey-details` and `x-latchkey-attempts` to all responses, and
-    /// `x-latchkey-redirected` if it follows redirects. `latchkey envoy-config` writes such a listener.
+    /// The listener behind `execute.cluster` must add `x-latchkey-details` and
+    /// `x-latchkey-attempts` to all responses, and `x-latchkey-redirected` if it follows redirects.
+    /// `latchkey envoy-config` writes a listener that fits `execute.cluster`.
     ///
     /// ```json
     /// "execute": { "cluster": "latchkey_execute" }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) cluster: Option<String>,
-    /// Gives that listener what your routes may read: the client's address, the request's metadata, and
-    /// the headers that Latchkey replaces. `envoy-config --into` sets this for the listener that it writes.
-    /// Do not set it for your own listener, which would pass these values on to your service.
+    /// `execute.context` gives the listener behind `execute.cluster` what your routes may read: the
+    /// client's address, the request's metadata, and the headers that Latchkey replaces.
+    /// `latchkey envoy-config --into` sets `execute.context` for the listener that it writes. Do
+    /// not set `execute.context` for your own listener, which would pass the context on to your
+    /// service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) context: bool,
-    /// Sends the request straight to the route's cluster. This skips later filters and everything that the
-    /// route changes, such as `prefix_rewrite`. It is the default unless you set `cluster` or `attached`.
+    /// `execute.direct` sends the request straight to the route's cluster, and skips later filters
+    /// and everything that the route changes, such as `prefix_rewrite`. `execute.direct` is the
+    /// default unless you set `execute.cluster` or `execute.mode: attached`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) direct: Option<bool>,
-    /// How long your service has for its whole response, up to an hour. The default is 30,000 ms. After the
-    /// timeout, the outcome is unknown, unless a late answer comes. Keep the listener's
-    /// `stream_idle_timeout` above this time.
+    /// `execute.timeout_ms` is how long your service has for its whole response, up to an hour, by
+    /// default 30,000 ms. After `execute.timeout_ms`, the outcome is unknown, unless a late
+    /// response arrives. Keep the Envoy listener's `stream_idle_timeout` above
+    /// `execute.timeout_ms`.
     ///
     /// ```json
     /// "execute": { "timeout_ms": 60000 }
     /// ```
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTE_TIMEOUT_MAX_MS)))]
     pub(in crate::config) timeout_ms: Option<u32>,
-    /// How long the gateway keeps listening for a late answer after the timeout, up to an hour. With 0, the
-    /// gateway hangs up at the timeout. The default is 300,000 ms. If `on_ambiguous` is `reexecute` and the
-    /// rule is not for events, the default is 0.
+    /// `execute.listen_ms` is how long the gateway waits for your service's late response after the
+    /// timeout, up to an hour. If `listen_ms` is 0, the gateway hangs up at the timeout.
+    /// `listen_ms` defaults to 300,000 ms, or to 0 if the rule reruns unknown outcomes
+    /// (`on_ambiguous: reexecute`) and is not for events.
     #[cfg_attr(feature = "schema", schemars(range(max = LISTEN_MAX_MS)))]
     pub(in crate::config) listen_ms: Option<u32>,
 }
@@ -609,10 +661,11 @@ pub(in crate::config) enum Mode {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_answer())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct OnConflict {
-    /// The duplicate gets 409 at once.
+    /// With `on_conflict.reject`, a duplicate of a running request gets 409 at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::config) reject: Option<Reject>,
-    /// The duplicate waits for the first request's outcome, and gets that outcome even if it is a failure.
+    /// With `on_conflict.wait`, a duplicate waits for the first request's outcome, and gets that
+    /// outcome even if it is a failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::config) wait: Option<Wait>,
 }
@@ -622,7 +675,8 @@ pub(in crate::config) struct OnConflict {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Reject {
-    /// The 409 has a random `Retry-After` of one to two times this value, which is 1 to 3,600 s.
+    /// A rejected duplicate's 409 has a random `Retry-After` of one to two times `retry_after_s`,
+    /// which is 1 to 3,600 s.
     #[serde(default = "Reject::retry_after_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) retry_after_s: u32,
@@ -633,13 +687,14 @@ pub(in crate::config) struct Reject {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Wait {
-    /// How long the duplicate waits before it gets 409, 1 to 300,000 ms. Keep the listener's
-    /// `stream_idle_timeout` above this time. The default is the rule's timeout plus 5 s.
+    /// `on_conflict.wait.timeout_ms` is how long a duplicate waits before it gets 409, 1 to
+    /// 300,000 ms, by default the rule's timeout plus 5 s. Keep the Envoy listener's
+    /// `stream_idle_timeout` above `on_conflict.wait.timeout_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = WAIT_MAX_MS)))]
     pub(in crate::config) timeout_ms: Option<u32>,
-    /// The 409 after the timeout has a random `Retry-After` of one to two times this value, which is 1 to
-    /// 3,600 s.
+    /// If a duplicate's wait times out, its 409 has a random `Retry-After` of one to two times
+    /// `retry_after_s`, which is 1 to 3,600 s.
     #[serde(default = "Reject::retry_after_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) retry_after_s: u32,
@@ -650,7 +705,8 @@ pub(in crate::config) struct Wait {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct OnMismatch {
-    /// The status of the error: 422, 409 or 400.
+    /// `on_mismatch.status` is the status for a key that is reused with a different request: 422,
+    /// 409 or 400.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = MISMATCH_STATUSES)))]
     pub(in crate::config) status: u16,
 }
@@ -660,10 +716,11 @@ pub(in crate::config) struct OnMismatch {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Responses {
-    /// The format of Latchkey's errors.
+    /// `responses.errors` sets the format of Latchkey's errors.
     pub(in crate::config) errors: ErrorFormat,
-    /// Up to 32 request headers that Latchkey copies into each response. In attached mode, a first response
-    /// has only the headers that your service sends.
+    /// `responses.echo` lists up to 32 request headers that Latchkey copies into each response. If
+    /// Envoy's router sends the request (`execute.mode: attached`), a first response has only the
+    /// headers that your service sends.
     ///
     /// ```json
     /// "responses": { "echo": ["idempotency-key", "request-id"] }
@@ -677,21 +734,22 @@ pub(in crate::config) struct Responses {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Store {
-    /// The largest response body that Latchkey stores, up to 3 MiB. A larger response still reaches its
-    /// client, but only its status and `Location` are stored. A retry then gets 409
+    /// `store.response_body_max_bytes` is the largest response body that Latchkey stores, up to
+    /// 3 MiB. A response that is too large to store still reaches its client, but Latchkey keeps
+    /// only its status and `Location`. A retry after an oversized response gets 409
     /// `idempotency-replay-unavailable`, and does not run.
     #[cfg_attr(feature = "schema", schemars(range(max = RESPONSE_BODY_MAX_BYTES)))]
     pub(in crate::config) response_body_max_bytes: u32,
-    /// Whether Latchkey stores and replays cookies. Turn this on with care, because a cookie is often a
-    /// session that could be stolen from a replay.
+    /// `store.set_cookie` makes Latchkey store and replay cookies. Turn `store.set_cookie` on with
+    /// care, because a cookie is often a session that could be stolen from a replay.
     pub(in crate::config) set_cookie: bool,
-    /// What happens to responses with `Cache-Control: no-store`.
+    /// `store.no_store` says what happens to responses with `Cache-Control: no-store`.
     pub(in crate::config) no_store: NoStore,
-    /// When the client gets the first response.
+    /// `store.answer` says when the client gets a key's first response.
     pub(in crate::config) answer: AnswerWhen,
-    /// Whether operators see the method, host, path and id of a request, and the other parts of an event's
-    /// key. Set it to `false` if any of these holds a secret. Of the query, Latchkey stores only what `key`
-    /// or `label` names.
+    /// `store.request` lets operators see a request's method, host, path and id, and the other
+    /// parts of an event's key. Set `store.request` to `false` if any value that it shows holds a
+    /// secret. Of a request's query, Latchkey stores only what `key` or `label` names.
     pub(in crate::config) request: bool,
 }
 
