@@ -169,9 +169,9 @@ pub(super) struct State {
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Limits {
     /// `limits.executions_max` is how many guarded requests a worker can have in flight, 1 to
-    /// 65,536. Requests over `executions_max` wait while places keep coming free, and otherwise get
-    /// 503. You need `executions_max` because Envoy's connection limits do not count requests that
-    /// the filter sends itself (`detached`).
+    /// 65,536. Requests over `executions_max` wait while places keep coming free, and otherwise
+    /// get 503. You need `executions_max` because Envoy's connection limits do not count requests
+    /// that the filter sends itself (`detached`).
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTIONS_MAX)))]
     pub(super) executions_max: u32,
     /// `limits.bytes_max` is how many bytes of bodies a worker holds in memory, up to 512 MiB. A
