@@ -74,7 +74,7 @@ impl Parts for Decisions {
         "Subject",
         "Recorded status",
         "Forced",
-        "Overridden warnings",
+        "Overridden doubts",
         "Kept for days",
         "Address",
         "Request",

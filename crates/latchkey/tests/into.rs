@@ -374,11 +374,14 @@ fn a_service_that_checks_logins_itself_is_led_to_its_field() {
     for client in ["jwt-claim sub", "header authorization", "header x-client-id", "fixed shop"] {
         let notes = folder.run(&format!("{add} --client-{client}")).stderr;
         assert!(notes.contains(r#""path": "/me""#), "{notes}");
-        assert_eq!(notes.contains("a stranger who"), client == "fixed shop", "{notes}");
+        assert_eq!(notes.contains("another caller who"), client == "fixed shop", "{notes}");
     }
     let add = format!("{add} --credential header:authorization --credential cookie:id --write");
     let notes = folder.succeed(&add).stderr;
-    assert!(!notes.contains(r#""path": "/me""#) && !notes.contains("a stranger who"), "{notes}");
+    assert!(
+        !notes.contains(r#""path": "/me""#) && !notes.contains("another caller who"),
+        "{notes}"
+    );
     let text = folder.rules().replace(char::is_whitespace, "");
     assert!(text.contains(r#""headers":["authorization","cookie:id"]"#), "{text}");
     assert!(folder.succeed(&add).stderr.contains("up to date"));

@@ -1,7 +1,7 @@
 //! The table of all results, with each error that a gateway can return.
 //!
 //! To add an error, add its row here, and provoke it in `tests/simulation/monitoring/codes.rs`. Then
-//! `LATCHKEY_UPDATE=1 cargo xtask test the_manual_has_the_same_texts` adds it to `docs/problems.md`.
+//! `LATCHKEY_UPDATE=1 cargo xtask test the_manual_has_the_errors` adds it to `docs/problems.md`.
 //!
 //! | column | is |
 //! |---|---|

@@ -124,7 +124,7 @@ impl Item {
                 requirement: "The keys are in Postgres or Redis, which writes each key to disk and \
                               evicts none. No loss is open.",
                 remedy: Remedy::Steps(
-                    "[Use Postgres or Redis](go-live.md#1-run-the-servers): `latchkey init --store URL` says how to \
+                    "[Use Postgres or Redis](stores.md): `latchkey init --store URL` says how to \
                      move your keys. Accept SQLite if you have only one machine. Know [what a \
                      failover can lose](guarantees.md#failovers).",
                 ),

@@ -44,7 +44,7 @@ fn explain_knows_each_name_that_the_program_can_print() {
 }
 
 #[test]
-fn the_manual_has_the_errors_that_clients_get() {
+fn the_manual_has_the_errors() {
     let errors = Kind::ALL.map(|kind| {
         let (statuses, meaning) = (kind.statuses(), kind.meaning());
         let retryable = if kind == Kind::OutcomeUnknown {
