@@ -2,14 +2,9 @@
 //! The last five items are questions to the user, because no program can verify them.
 
 use clap::ValueEnum;
-use latchkey_envoy_files::drain_and_restart;
 use serde::Serialize;
 
-const APPLY_RULES: &str = concat!(
-    " Run `latchkey envoy-config --into FILE --config rules.json --write`. Then ",
-    drain_and_restart!(),
-    "."
-);
+const APPLY_RULES: &str = " Then run `latchkey apply rules.json`.";
 
 /// An item of the checklist. Its id is its name in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
