@@ -39,7 +39,7 @@ async fn three_charges_for_one_key_are_urgent() {
     for answer in ["200 not_done", "201 not_done", "303 not_done"] {
         let finding = warning(false, 0, &[answer; 3]).await.expect(answer);
         assert_eq!(finding["is_urgent"], true);
-        assert!(finding["remedy"].as_str().unwrap().contains("services.md#deploy-your-service"));
+        assert!(finding["remedy"].as_str().unwrap().contains("services.md#let-nginx"));
     }
 }
 
