@@ -250,8 +250,9 @@ impl Exceeded {
             return None;
         }
 
-        // `envoy-config --into` chooses that.
+        // `envoy-config --into` chooses the listener, and whether it gets the request's context.
         remove(&mut rule, "execute", "cluster");
+        remove(&mut rule, "execute", "context");
         set(&mut rule, &["name"], name.into());
 
         // A rule that reads parameters of its path needs its own names for them.
@@ -323,7 +324,11 @@ mod tests {
 
     #[test]
     fn the_rule_that_fits_is_valid_and_lets_the_request_arrive() {
-        let written = json!({ "match": { "path_prefix": "/v1/" }, "client": { "fixed": "a" } });
+        let written = json!({
+            "match": { "path_prefix": "/v1/" },
+            "client": { "fixed": "a" },
+            "execute": { "cluster": "latchkey_execute", "context": true },
+        });
         assert_eq!(transport(1, 0, 29, 29).excess(&compiled(&written), ""), None);
 
         for seen in [
