@@ -176,6 +176,8 @@ async fn a_large_selection_is_changed_on_the_server_and_outlasts_its_page() {
         })
         .await?;
         anna.follow("Open keys").await?;
+        // The list arrives above the summary, and would move it away from under the click.
+        anna.sees("#keys tbody input[type=checkbox]").await?;
         anna.click("#earlier-changes summary").await?;
         is_readable(&anna, "in-flight-earlier-changes").await?;
         anna.sees_named(".settlement .settled", "450 released.").await?;

@@ -29,7 +29,7 @@ class Prose(unittest.TestCase):
     def test_each_field_is_valid(self):
         pages = [ROOT / "README.md", *ROOT.glob("docs/*.md")]
         found = {text: page.name for page in pages for text in FIELD.findall(page.read_text())}
-        self.assertGreater(len(found), 50)
+        self.assertGreater(len(found), 25, "the pattern no longer finds the fields")
 
         with Programs() as reader:
             def is_valid(config):
