@@ -51,6 +51,10 @@ class Api(Shop):
         self.set_fields(fields)
         self.run(APPLY)
 
+    def deploy_rule(self, **fields):
+        self.change_rule(**fields)
+        self.restart_envoy()
+
     def restart_running_servers(self):
         for name, port in ("second", self.second), ("first", self.first):
             if name in self.processes:
@@ -213,9 +217,9 @@ def the_guides_two_items(api):
 
 
 def rules(api):
-    api.change_rule(ttl_s=3600)
+    api.deploy_rule(ttl_s=3600)
     api.follow("retention", 86400)
-    api.change_rule(on_state_failure="pass")
+    api.deploy_rule(on_state_failure="pass")
     api.wait_for("state-failure", "accepted", "--accept state-failure")
     api.follow("state-failure")
 
@@ -224,7 +228,7 @@ def rules(api):
     staging = [sys.executable, "-B", ROOT / "docs/examples/service.py", str(port), "staging.sqlite"]
     api.start("staging", staging, "", LATCHKEY_WEBHOOK_SECRET=secret)
     until("the staging service listens", lambda: listens(port))
-    api.change_rule(on_ambiguous="ask")
+    api.deploy_rule(on_ambiguous="ask")
     urls = [f"http://127.0.0.1:{port}/{path}" for path in ("latchkey/questions", "payments")]
     api.follow("unknown-outcomes", *urls, '{"order":"{{number}}","amount":1}', "webhook-secret", before="unknown")
 
