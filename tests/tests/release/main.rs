@@ -101,7 +101,8 @@ fn files_for_users_name_this_version() {
     let names_one = |line: &&str| {
         let start = ["version: ", "appVersion: "].iter().any(|it| line.starts_with(it));
         let names = ["/filter:", "/latchkey:", "latchkey_plugin-"];
-        start || names.iter().any(|it| line.contains(it))
+        let is_store_url = line.contains("://latchkey:");
+        start || !is_store_url && names.iter().any(|it| line.contains(it))
     };
     for line in files.iter().flat_map(|text| text.lines()).filter(names_one) {
         assert!(line.contains(VERSION), "write {VERSION} here: {line}");
