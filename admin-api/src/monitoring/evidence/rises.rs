@@ -93,8 +93,12 @@ impl RuleTraffic {
         }
 
         if let Some(since_s) = rise(&all, successes, now_s) {
-            // A scanner gets Latchkey's errors too, but takes no success away.
-            if group.is_rejection() && has_lasting_fall(successes, &(since_s..now_s)) {
+            // A scanner gets Latchkey's errors too, but takes no success away. It may also begin
+            // after the day's last success.
+            if group.is_rejection()
+                && !successes.has_stopped(since_s)
+                && has_lasting_fall(successes, &(since_s..now_s))
+            {
                 return Some(group.describe(Level::Urgent, since_s, &by_client));
             }
             return Some(self.note(group, since_s, &all, &by_client));

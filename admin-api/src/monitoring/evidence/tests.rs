@@ -274,6 +274,15 @@ fn our_errors_for_nameless_callers_are_urgent_if_they_take_successes_away() {
 }
 
 #[test]
+fn a_scanner_that_begins_soon_after_the_last_success_pages_nobody() {
+    let shop = Shop::default().with(0..30, "shop", 100, &[Succeeded]);
+    let shop = shop.with(31..35, "", 30, &[Result(KeyMissing)]);
+    for minute in 32..=35 {
+        assert_ne!(shop.level(minute), Some(Urgent), "minute {minute}");
+    }
+}
+
+#[test]
 fn a_few_lost_names_get_a_note_if_they_are_new() {
     let shop = healthy_until(20).with(1..20, "", 1, &[Result(ClientUnknown)]);
     assert_eq!(shop.level(20), Some(Note));
