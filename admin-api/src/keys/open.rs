@@ -106,6 +106,12 @@ impl OpenKeys {
             .collect()
     }
 
+    /// How old the read is at the store's time `now`. Leases end and keys expire by the store's
+    /// clock, so the read is also old if only that clock has moved on.
+    fn age(&self, now: StoreTime) -> Duration {
+        self.began.elapsed().max(now.since(self.now))
+    }
+
     fn counted(&self, scope: &Scope) -> Open {
         let mut total = Open { more: self.has_unread_keys, ..Open::default() };
         for (_, open) in self.counted.iter().filter(|(namespace, _)| scope.has(namespace)) {
@@ -154,13 +160,14 @@ pub(crate) async fn open_keys(admin: &Admin, waiting: WaitingKeys) -> ApiResult<
 /// goes on in the background, and an older read answers if there is one.
 pub(crate) async fn recent_keys(admin: &Arc<Admin>) -> ApiResult<Arc<OpenKeys>> {
     let reader = Arc::clone(admin);
-    let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
+    let now = admin.driver.moment().now;
+    let is_fresh = move |last: &OpenKeys| last.age(now) < FRESH.max(10 * last.took);
     let mut reading =
         tokio::spawn(async move { cached_or_read(&reader, WaitingKeys::All, is_fresh).await });
 
     let read = match timeout(WAIT_FOR_FRESH, &mut reading).await {
         Ok(read) => read,
-        Err(_) => match admin.open_keys.all.get(|last| last.began.elapsed() < STALE) {
+        Err(_) => match admin.open_keys.all.get(|last| last.age(now) < STALE) {
             Some(older) => return Ok(older),
             None => reading.await,
         },
