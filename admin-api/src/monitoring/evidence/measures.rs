@@ -108,16 +108,54 @@ pub(super) fn replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64
     (have_multiplied && keep_pace).then_some(since_s)
 }
 
-/// Whether `successes` have been fewer throughout `time` than in as long a time
-/// before it, and at least [`SAMPLE`] are missing.
-pub(super) fn has_lasting_fall(successes: &Series, time: &Range<u64>) -> bool {
-    let Some(first_s) = successes.first_from(0) else { return false };
-    let length_s = time.end.saturating_sub(time.start);
+/// Since when bad requests have come in place of some of the good ones: they multiplied by
+/// [`CHANGE`] just as the good ones fell.
+///
+/// A scanner takes no good request away. And if customers leave in the evening, the share of a
+/// steady scanner rises, but its rate stays.
+pub(super) fn partial_replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    rise(bad, good, now_s)?;
+    // Go back from now to the last ordinary moment.
+    let mut starts = bad.buckets(&ALWAYS).map(|(at_s, _)| at_s);
+    let since_s = starts.rfind(|at_s| is_ordinary(bad, good, at_s.saturating_sub(1)))?;
+
+    // After a restart, good requests return with the bad ones. After the day's last one, none does.
+    if good.has_stopped(since_s) && good.has_stopped(since_s + MINUTE_S) {
+        return None;
+    }
+
+    let since = since_s..now_s;
+    let before = time_before(good, &since);
+    let have_multiplied = bad.rate(&since) >= CHANGE * bad.rate(&before);
+    (have_multiplied && has_lasting_fall(good, &since)).then_some(since_s)
+}
+
+/// Whether the share of bad requests is calm at `at_s`, or is not far above that of the day so far.
+fn is_ordinary(bad: &Series, good: &Series, at_s: u64) -> bool {
+    let latest = good.stretch(at_s + 1, SAMPLE, MINUTE_S);
+    let earlier = Mix::of(bad, good, &(0..latest.start));
+    is_calm(bad, good, at_s) || !Mix::of(bad, good, &latest).is_far_worse_than(earlier)
+}
+
+/// The time with which `time` is compared. It is as long, but at most [`RECENT_MINUTES`], or what
+/// rare `successes` need for a usual rate. A longer one would reach back into the day's peak.
+fn time_before(successes: &Series, time: &Range<u64>) -> Range<u64> {
+    let usual = successes.usual(time.start);
+    let longest_s = (usual.end - usual.start).max(RECENT_MINUTES * MINUTE_S);
+    let length_s = time.end.saturating_sub(time.start).min(longest_s);
 
     // Traffic may have begun in the middle of its first bucket, and the fall in the middle of
     // its last. Such a bucket would hide a fall.
-    let end_s = time.start - STEP_S;
-    let usual_rate = successes.rate(&(end_s.saturating_sub(length_s).max(first_s + STEP_S)..end_s));
+    let first_whole_s = successes.first_from(0).unwrap_or(time.start) + STEP_S;
+    let end_s = time.start.saturating_sub(STEP_S);
+    end_s.saturating_sub(length_s).max(first_whole_s)..end_s
+}
+
+/// Whether `successes` have been fewer throughout `time` than just before it, and at least
+/// [`SAMPLE`] are missing.
+pub(super) fn has_lasting_fall(successes: &Series, time: &Range<u64>) -> bool {
+    let length_s = time.end.saturating_sub(time.start);
+    let usual_rate = successes.rate(&time_before(successes, time));
     let missing = usual_rate * length_s as f64 - successes.sum(time) as f64;
 
     // A fall must have begun at once, unlike the end of the day, and must still last.

@@ -10,7 +10,7 @@ use latchkey_state::statistics::Statistic;
 
 use super::Level;
 use super::clients::{Client, Setback};
-use super::measures::{Mix, has_lasting_fall, new_today, replacement, rise, rollout};
+use super::measures::{Mix, new_today, partial_replacement, replacement, rise, rollout};
 use super::series::Series;
 use super::summary::{ByClient, Failing, describe_kinds, may_be_error};
 use super::traffic::RuleTraffic;
@@ -92,15 +92,13 @@ impl RuleTraffic {
             return Some(group.describe(Level::Urgent, since_s, &by_client));
         }
 
+        if group.is_rejection()
+            && let Some(since_s) = partial_replacement(&all, successes, now_s)
+        {
+            return Some(group.describe(Level::Urgent, since_s, &by_client));
+        }
+
         if let Some(since_s) = rise(&all, successes, now_s) {
-            // A scanner gets Latchkey's errors too, but takes no success away. It may also begin
-            // after the day's last success.
-            if group.is_rejection()
-                && !successes.has_stopped(since_s)
-                && has_lasting_fall(successes, &(since_s..now_s))
-            {
-                return Some(group.describe(Level::Urgent, since_s, &by_client));
-            }
             return Some(self.note(group, since_s, &all, &by_client));
         }
         if group == LOST_NAMES

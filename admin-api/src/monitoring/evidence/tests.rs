@@ -193,7 +193,7 @@ fn a_share_that_is_high_all_day_gets_a_note_only_once_it_has_tripled() {
 }
 
 #[test]
-fn what_may_be_harmless_is_urgent_only_if_it_has_replaced_all_successes() {
+fn what_may_be_harmless_is_urgent_only_if_it_has_replaced_successes() {
     for what in [RefusedByService, Declined, Result(RequestInProgress), Result(KeyMissing)] {
         let level = |successes, others| {
             let shop = healthy_until(30)
@@ -203,7 +203,8 @@ fn what_may_be_harmless_is_urgent_only_if_it_has_replaced_all_successes() {
             shop.under_a_fixed_name().level(35)
         };
         assert_eq!(level(0, 10), Some(Urgent), "{what:?}");
-        assert_eq!(level(1, 9), Some(Note), "{what:?} next to a few successes");
+        let partly_replaced = if what == Result(KeyMissing) { Urgent } else { Note };
+        assert_eq!(level(1, 9), Some(partly_replaced), "{what:?} next to a few successes");
         assert_ne!(level(0, 1), Some(Urgent), "{what:?} goes on at night");
         assert_ne!(level(0, 3), Some(Urgent), "{what:?} is far rarer than successes were");
     }
@@ -279,6 +280,47 @@ fn a_scanner_that_begins_soon_after_the_last_success_pages_nobody() {
     let shop = shop.with(31..35, "", 30, &[Result(KeyMissing)]);
     for minute in 32..=35 {
         assert_ne!(shop.level(minute), Some(Urgent), "minute {minute}");
+    }
+}
+
+#[test]
+fn a_scanner_pages_nobody_when_traffic_falls_in_the_evening() {
+    for (scanner, first_minute, errors) in
+        [("steady", 0, 1), ("busy all day", 0, 3), ("new an hour later", 180, 2)]
+    {
+        for minute in (125..400).step_by(5) {
+            let shop = Shop::default()
+                .with(0..120, "shop", 25, &[Succeeded])
+                .with(120..minute, "shop", 4, &[Succeeded])
+                .with(first_minute..minute, "", errors, &[Result(KeyMissing)]);
+            assert_ne!(shop.level(minute), Some(Urgent), "{scanner}, minute {minute}");
+        }
+    }
+}
+
+#[test]
+fn a_scanner_of_the_night_pages_nobody_when_the_first_customers_return() {
+    let shop = Shop::default()
+        .with(0..30, "shop", 100, &[Succeeded])
+        .with(31..100, "", 10, &[Result(KeyMissing)])
+        .with(90..100, "shop", 5, &[Succeeded]);
+    assert_ne!(shop.level(100), Some(Urgent));
+}
+
+#[test]
+fn our_errors_are_urgent_if_they_take_successes_away_after_a_restart() {
+    let shop = healthy_until(30).with(31..40, "shop", 5, &[Succeeded]);
+    assert_eq!(shop.with(31..40, "", 5, &[Result(ClientUnknown)]).level(40), Some(Urgent));
+}
+
+#[test]
+fn our_errors_are_urgent_if_they_take_successes_away_although_some_come_all_day() {
+    for (successes, minute) in [(5, 305), (5, 360), (1, 305), (1, 360)] {
+        let shop = healthy_until(300)
+            .with(0..minute, "", 1, &[Result(KeyMissing)])
+            .with(300..minute, "shop", successes, &[Succeeded])
+            .with(300..minute, "", 10 - successes, &[Result(KeyMissing)]);
+        assert_eq!(shop.level(minute), Some(Urgent), "{successes} successes, minute {minute}");
     }
 }
 
