@@ -5,7 +5,7 @@ use latchkey_core::config::{Config, PathMatch, Rule};
 
 use super::RULE;
 use super::routes::{Route, Traffic};
-use super::{Dots, Filter, Gateway, Guard, HTTP_2, Manager, is_generated, protocol};
+use super::{Dots, Filter, Gateway, Guard, HTTP_2, Manager, protocol};
 use crate::finding::Place;
 
 /// What a lint checks: a Latchkey filter with its configuration.
@@ -60,13 +60,6 @@ impl<'a> Case<'a> {
         let mut routes = self.gateway.routes_of_other_spellings(self.guard.manager, rule, dots);
         routes.retain(|route| route.runs(self.guard.filter()));
         routes
-    }
-
-    /// Whether `..` can reach the router of the internal listener `inner`. The one that `--into`
-    /// generates refuses such a path.
-    pub(crate) fn dots_in(&self, inner: &Manager<'_>) -> Dots {
-        let resolves_dots = self.guard.manager.node.is_true("normalize_path");
-        if resolves_dots || is_generated(&inner.listener) { Dots::Stop } else { Dots::Pass }
     }
 
     /// Whether a route of the rule leads to a cluster that speaks HTTP/2, as gRPC needs.

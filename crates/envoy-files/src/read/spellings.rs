@@ -5,14 +5,26 @@ use std::collections::HashSet;
 
 use latchkey_core::config::Rule;
 
-use super::{ANY_METHOD, Gateway, Manager, Matcher, Overlap, RULE, Route, Traffic, overlap};
+use super::{
+    ANY_METHOD, Gateway, Manager, Matcher, Overlap, RULE, Route, Traffic, is_generated, overlap,
+};
 
 /// Whether a path with the segment `..` can reach the router.
+///
+/// Envoy's `normalize_path` does not stop it. That setting leaves `/public/%2e%2e;/v1/payments`
+/// alone, which a Java server reads as `/v1/payments`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dots {
     /// Such a request can take any route with a prefix.
     Pass,
     Stop,
+}
+
+impl Dots {
+    /// For an internal listener. Only the one that `--into` generates refuses such a path.
+    pub(crate) fn in_listener(inner: &Manager<'_>) -> Self {
+        if is_generated(&inner.listener) { Self::Stop } else { Self::Pass }
+    }
 }
 
 impl<'a> Gateway<'a> {

@@ -189,6 +189,10 @@ fn another_spelling_cannot_bring_its_own_name_through_an_open_route() {
             );
             *new.manager(0, early) = json!([]);
             assert!(new.ids().contains(&"client-forgeable"), "{setter} {open}");
+
+            // Envoy leaves `/public/%2e%2e;/v1/payments` alone, and the filter guards it.
+            *new.manager(0, "normalize_path") = json!(true);
+            assert!(new.ids().contains(&"client-forgeable"), "{setter} {open}, normalised");
         }
     }
 }

@@ -89,12 +89,11 @@ fn is_always_overwritten(case: &Case<'_>, rule: &Rule, header: &str) -> bool {
         return false;
     }
 
-    let dots = if manager.node.is_true("normalize_path") { Dots::Stop } else { Dots::Pass };
     let is_overwritten = |route: &Route<'_>| {
         case.guard.before().iter().any(|filter| overwrites(filter, route, rule, header))
     };
     case.routes(rule).iter().all(is_overwritten)
-        && case.routes_of_other_spellings(rule, dots).iter().all(is_overwritten)
+        && case.routes_of_other_spellings(rule, Dots::Pass).iter().all(is_overwritten)
 }
 
 /// Whether `filter` replaces or removes the header in each request that it lets pass on `route`.

@@ -17,7 +17,7 @@ use crate::execution::{
 };
 use crate::lint::RESTART;
 use crate::node::Node;
-use crate::read::{Answer, Filter, Manager, RESTORE, Route, Script, http_options};
+use crate::read::{Answer, Dots, Filter, Manager, RESTORE, Route, Script, http_options};
 use crate::rules::execute_cluster;
 
 /// Fields of filters, and functions of scripts, that look at the client's connection.
@@ -55,7 +55,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         for inner in executing(case, rule) {
             // `/V1/Payments` is guarded too, and may take a route that sets a trusted header.
             if inner.restores_context() {
-                for route in case.routes_of_other_spellings(rule, case.dots_in(inner)) {
+                for route in case.routes_of_other_spellings(rule, Dots::in_listener(inner)) {
                     check_formats(case, inner, &route, &[Side::Request], found);
                     check_conditions(case, inner, &route, found);
                 }

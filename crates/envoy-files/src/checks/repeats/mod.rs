@@ -14,7 +14,7 @@ pub(crate) use self::unkeyed::Retries;
 use super::{Case, Findings, Lint, Place, executing};
 use crate::execution::{Edit, HeaderChange, Side, header_changes, levels};
 use crate::node::Node;
-use crate::read::{Manager, Route, http_options};
+use crate::read::{Dots, Manager, Route, http_options};
 
 /// The `retry_on` conditions under which the upstream has not seen the request, so that a retry is
 /// safe. HAProxy is the exception: it can refuse a stream that it has passed on.
@@ -41,7 +41,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 
             // `/V1/Payments` is guarded too, and may take a route that turns retries on again.
             if manager.restores_context() {
-                let mut others = case.routes_of_other_spellings(rule, case.dots_in(manager));
+                let mut others = case.routes_of_other_spellings(rule, Dots::in_listener(manager));
                 others.retain(|route| !router_gets(SENT_ONCE, &rule.execute, manager, route));
                 for route in others.iter().filter(|route| route.forwards()) {
                     check_route(case, &rule.execute, manager, route, found);
