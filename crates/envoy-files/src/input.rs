@@ -161,7 +161,7 @@ impl Document {
     /// The content as YAML, which includes JSON.
     pub(crate) fn yaml(&self) -> Result<Yaml, InputError> {
         let yaml = Yaml::read_dump(&self.text).map_or_else(|| Yaml::read(&self.text), Ok);
-        yaml.map_err(|reason| InputError::whole(&self.name, reason))
+        yaml.map_err(|error| InputError::whole(&self.name, error.reason))
     }
 }
 

@@ -55,7 +55,7 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
         return Err(invalid("its lines end with CR alone. Save it with LF or CRLF".to_owned()));
     }
 
-    let yaml = Yaml::read(text).map_err(invalid)?;
+    let yaml = Yaml::read(text).map_err(|error| invalid(error.reason))?;
     let syntax = Syntax::read(text).map_err(invalid)?;
     let refusal = |change: &Change, reason: &str| InputError {
         document: document.name.clone(),

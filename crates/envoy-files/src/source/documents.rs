@@ -150,7 +150,7 @@ impl Part {
     }
 
     fn read(&self) -> Result<Yaml, InputError> {
-        Yaml::read(&self.document.text).map_err(|reason| unparsable(&self.document, reason))
+        Yaml::read(&self.document.text).map_err(|error| unparsable(&self.document, error))
     }
 
     /// What stands in the file if the part gets this text.

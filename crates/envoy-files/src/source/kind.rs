@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::input::{Document, InputError};
 use crate::node::{Node, has_placeholder};
+use crate::yaml::ParseError;
 
 /// A bootstrap that does anything has one of these.
 const BOOTSTRAP_FIELDS: [&str; 2] = ["static_resources", "dynamic_resources"];
@@ -42,27 +43,26 @@ impl Kind {
     }
 }
 
-/// The error for a text that the YAML parser has rejected for this `reason`. If a line of an
+/// The error for a text that the YAML parser has rejected with this `error`. If a line of an
 /// unrendered template is the likely cause, the error says that instead.
-pub(super) fn unparsable(document: &Document, reason: String) -> InputError {
-    let Some(number) = template_line(&document.text, &reason) else {
-        return InputError::whole(&document.name, reason);
+pub(super) fn unparsable(document: &Document, error: ParseError) -> InputError {
+    let Some(number) = template_line(&document.text, &error) else {
+        return InputError::whole(&document.name, error.reason);
     };
 
     let reason = "this is a template, and not yet YAML. Render it first, for example with `helm \
                   template` or `envsubst`, and pipe the result into `--into -`. See \
                   docs/envoy-files.md#templates";
-    InputError { line: Some(number as u64), ..InputError::whole(&document.name, reason.to_owned()) }
+    InputError { line: Some(number), ..InputError::whole(&document.name, reason.to_owned()) }
 }
 
-/// The number of the first line whose template syntax can explain the parser's `reason`.
-fn template_line(text: &str, reason: &str) -> Option<usize> {
-    for (index, line) in text.lines().enumerate() {
-        let number = index + 1;
+/// The number of the first line whose template syntax can explain the parser's `error`.
+fn template_line(text: &str, error: &ParseError) -> Option<u64> {
+    for (number, line) in (1..).zip(text.lines()) {
         // `${PORT}` is valid YAML in most places, so it is the cause only if the parser names
         // its line.
         let may_be_valid = line.contains('$') && !line.contains("{{");
-        let is_named = reason.contains(&format!("line {number},"));
+        let is_named = error.line == Some(number);
         if has_template_syntax(line) && (is_named || !may_be_valid) {
             return Some(number);
         }

@@ -123,5 +123,5 @@ pub(crate) fn state_cluster(
 /// Renders the template `parts/<name>.yaml` with `values`, and parses the result.
 fn part(name: &str, values: &impl Serialize) -> Result<Value, InputError> {
     let text = template::render(&format!("parts/{name}.yaml"), values)?;
-    Ok(Yaml::read(&text).map_err(|reason| InputError::whole(name, reason))?.value)
+    Ok(Yaml::read(&text).map_err(|error| InputError::whole(name, error.reason))?.value)
 }

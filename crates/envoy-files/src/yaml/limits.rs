@@ -166,7 +166,7 @@ mod tests {
                 let items = vec![format!("*l{}", level - 1); 10].join(", ");
                 bomb += &format!("l{level}: &l{level} [{items}]\n");
             }
-            let error = Yaml::read(&bomb).unwrap_err();
+            let error = Yaml::read(&bomb).unwrap_err().reason;
             assert!(error.starts_with(&format!("at line {line}, ")), "{error}");
             assert!(error.contains("4 million values or 256 MiB"), "{error}");
         }
@@ -188,7 +188,7 @@ mod tests {
             "- ".repeat(100_000),
             format!("a: &a {}\nb: {}", around(100, "x"), around(100, "*a")),
         ] {
-            let error = Yaml::read(&deep).unwrap_err();
+            let error = Yaml::read(&deep).unwrap_err().reason;
             assert!(error.contains("more than 128 lists and maps"), "{error}");
         }
     }

@@ -21,6 +21,14 @@ pub(crate) const FILES: &str = "files";
 /// How many documents [`RECENT`] keeps.
 const RECENT_MAX: usize = 4;
 
+/// Why a text is not YAML, or is too large.
+#[derive(Debug)]
+pub(crate) struct ParseError {
+    pub(crate) reason: String,
+    /// The line at which the parser has stopped, from 1. `reason` names it too.
+    pub(crate) line: Option<u64>,
+}
+
 thread_local! {
     /// The documents that were read last, each with its text. An edit reads its text, and then its
     /// result to verify it. The next step reads that result again.
@@ -60,7 +68,7 @@ impl Yaml {
     ///
     /// # Errors
     /// The reason, with the line.
-    pub(crate) fn read(text: &str) -> Result<Self, String> {
+    pub(crate) fn read(text: &str) -> Result<Self, ParseError> {
         RECENT.with_borrow_mut(|recent| {
             let known = recent.iter().position(|(known, _)| known == text);
             let (text, yaml) = match known.and_then(|index| recent.remove(index)) {
@@ -73,16 +81,17 @@ impl Yaml {
         })
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
-        check_limits(text)?;
+    fn parse(text: &str) -> Result<Self, ParseError> {
+        check_limits(text).map_err(|reason| ParseError { reason, line: None })?;
         let tree = serde_saphyr::from_str_with_options(text, limits::parser_options());
         let tree: Spanned<Tree> = tree.map_err(|error| {
             if error.budget_breach().is_some() {
-                return limits::too_large();
+                return ParseError { reason: limits::too_large(), line: None };
             }
-            error.render_with_options(serde_saphyr::render_options! {
+            let reason = error.render_with_options(serde_saphyr::render_options! {
                 snippets: serde_saphyr::SnippetMode::Off,
-            })
+            });
+            ParseError { reason, line: error.location().map(|location| location.line()) }
         })?;
         let (value, positions) = placed(text, tree, None);
         Ok(Self { value, positions: Some(Arc::new(positions)), ..Self::default() })
@@ -334,7 +343,7 @@ mod tests {
 
     #[test]
     fn rejects_duplicate_names() {
-        let error = Yaml::read("a: 1\nb: 2\na: 3\n").unwrap_err();
+        let error = Yaml::read("a: 1\nb: 2\na: 3\n").unwrap_err().reason;
         assert!(error.contains("line 3"), "{error}");
     }
 }

@@ -286,7 +286,7 @@ impl RulesFile {
     /// If this is no file of rules.
     pub fn read(file: &Document) -> Result<Self, InputError> {
         let yaml =
-            Yaml::read(&file.text).map_err(|reason| InputError::whole(&file.name, reason))?;
+            Yaml::read(&file.text).map_err(|error| InputError::whole(&file.name, error.reason))?;
         let found = Self::all_in(&json!({ FILES: [yaml.value] })).pop();
         let reason = "Latchkey has not written this file";
         found.ok_or_else(|| InputError::whole(&file.name, reason.to_owned()))
