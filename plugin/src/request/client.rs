@@ -116,9 +116,10 @@ fn no_name(rule: &Rule, why: NoName) -> Problem {
         NoName::NotInAnswer => (401, "The service names no client for this login"),
         NoName::Failed(status) => return login_unavailable(status, rule.retry.backoff),
     };
-    let detail = format!(
-        "{cause}, so this attempt was not sent. Authenticate, and retry with the same key."
-    );
+    // A 403 comes for a valid login, so signing in again would not help.
+    let remedy = if status == 403 { "Use a login that may" } else { "Authenticate" };
+    let detail =
+        format!("{cause}, so this attempt was not sent. {remedy}, and retry with the same key.");
     Problem::new(Kind::ClientUnknown, status, detail)
 }
 

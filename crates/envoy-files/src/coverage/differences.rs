@@ -62,7 +62,7 @@ pub const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         id: "timeout",
-        what: "The rule's timeout replaces the route's.",
+        what: "The rule's timeout, by default 30 s, replaces the route's.",
         concerns: |guarded| guarded.is_detached(),
     },
     Difference {
@@ -72,7 +72,7 @@ pub const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         id: "bodies",
-        what: "Bodies are buffered, and limited in size.",
+        what: "Bodies are buffered, and limited in size: by default, a request to 1 MiB.",
         concerns: |_| true,
     },
     Difference {

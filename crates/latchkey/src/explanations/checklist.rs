@@ -47,6 +47,8 @@ enum Remedy {
     Steps(&'static str),
     /// A change of `rules.json`, which you then have to apply.
     ChangeRules(&'static str),
+    /// Steps that edit Envoy's file with `envoy-config --into FILE`.
+    EditEnvoyFile(&'static str),
 }
 
 impl Item {
@@ -58,10 +60,15 @@ impl Item {
     pub(crate) fn explained(self) -> (&'static str, String) {
         let Texts { requirement, remedy } = self.texts();
         let steps = match remedy {
-            Remedy::Steps(steps) => steps.to_owned(),
+            Remedy::Steps(steps) | Remedy::EditEnvoyFile(steps) => steps.to_owned(),
             Remedy::ChangeRules(change) => format!("{change}{APPLY_RULES}"),
         };
         (requirement, steps)
+    }
+
+    /// Whether the remedy needs a file of Envoy's, which a control plane does not have.
+    pub(crate) const fn edits_envoy_file(self) -> bool {
+        matches!(self.texts().remedy, Remedy::EditEnvoyFile(_))
     }
 
     const fn texts(self) -> Texts {
@@ -138,7 +145,7 @@ impl Item {
             Self::TwoServers => Texts {
                 requirement: "Two servers run, and Envoy can use both. Without a server, new \
                               requests get 503.",
-                remedy: Remedy::Steps(
+                remedy: Remedy::EditEnvoyFile(
                     "[Start a second server](install.md#several-servers) from the first \
                      one's server.toml, server.env and server.store, and name both: `latchkey \
                      envoy-config --into FILE --state HOST:PORT --state HOST:PORT --write`. Then \
@@ -175,7 +182,7 @@ impl Item {
                 requirement: "Gateways need a token or a certificate, and use TLS between \
                               machines. Whoever gets in can make a request run again. \
                               [Security](security.md#before-production) has further steps.",
-                remedy: Remedy::Steps(
+                remedy: Remedy::EditEnvoyFile(
                     "For a token, run `latchkey init --store URL`. For TLS, read \
                      [docs/install.md#tls](install.md#tls), set `tls_cert_file = \
                      'FILE'` and `tls_key_file = 'FILE'` in server.toml, and run `latchkey \
@@ -229,8 +236,8 @@ impl Item {
                 ),
             },
             Self::Statuses => Texts {
-                requirement: "Does your service refuse requests with an error status, or does your \
-                              rule name its refusals?",
+                requirement: "Does each failure of your service have a 4xx or 5xx status, or does \
+                              your rule list the failures that have a 2xx?",
                 remedy: Remedy::ChangeRules(
                     "If a refusal has a 2xx status, [name it](keys.md#what-an-outcome-is) in your rule in \
                      rules.json: `\"outcomes\": { \"declined\": [{ \"status\": STATUS, \

@@ -174,6 +174,7 @@ impl Line {
             return Self { id, result: ItemResult::Pass, what: plain(requirement), remedy: None };
         };
 
+        let edits_envoy_file = remedy.is_none() && id.edits_envoy_file();
         let mut remedy = plain(remedy.unwrap_or(&usual_remedy));
         if result == ItemResult::Unacceptable {
             remedy += " --accept does not cover this.";
@@ -184,7 +185,7 @@ impl Line {
         remedy = remedy.replace("--envoy FILE", &format!("--envoy {}", envoy.display()));
         if envoy.is_file() {
             remedy = remedy.replace("--into FILE", &format!("--into {}", envoy.display()));
-        } else if remedy.contains("--into FILE") {
+        } else if edits_envoy_file {
             remedy += " Under a control plane, use `envoy-config --for` instead of `--into`.";
         }
         Self { id, result, what, remedy: Some(remedy) }

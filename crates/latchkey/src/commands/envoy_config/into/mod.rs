@@ -120,7 +120,11 @@ fn next_step(files: &UsersFiles, new: &Fitted) -> String {
         return format!("{load}. If Envoy has started with this {bootstrap}, it needs no restart");
     }
 
-    let start = if files.mentioned(&new.filter) { "" } else { "start `latchkey serve`. Then " };
+    let start = if files.mentioned(&new.filter) {
+        ""
+    } else {
+        "start `latchkey serve`, unless it runs. Then "
+    };
     format!("{start}{}", first_load(files))
 }
 
