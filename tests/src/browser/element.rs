@@ -30,7 +30,10 @@ const AIM: &str = "(element => {
     window.latchkeyAim?.abort();
     const aim = window.latchkeyAim = new AbortController();
     const guard = event => {
-        if (!aim.missed && own(event.target)) return aim.abort();
+        if (!aim.missed && own(event.target)) {
+            aim.press = event;
+            return aim.abort();
+        }
         aim.missed = true;
         event.preventDefault();
         event.stopImmediatePropagation();
@@ -42,6 +45,12 @@ const AIM: &str = "(element => {
 
 /// Whether the last press missed the element.
 pub(super) const MISSED: &str = "!!window.latchkeyAim?.missed";
+
+/// Sends the release of the mouse to the element that got its press, even if the page moves between
+/// the two.
+pub(super) const HOLD: &str = "(press => {
+    if (press?.target?.isConnected) press.target.setPointerCapture(press.pointerId);
+})(window.latchkeyAim?.press)";
 
 /// Whether an element can be seen.
 const IS_SEEN: &str = "(it => it.checkVisibility({ visibilityProperty: true }) \

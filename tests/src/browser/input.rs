@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use serde_json::json;
 
 use super::Page;
-use super::element::{Element, MISSED};
+use super::element::{Element, HOLD, MISSED};
 
 /// The bit of the shift key.
 const SHIFT: u32 = 8;
@@ -75,7 +75,9 @@ impl Page {
             self.mouse("mouseMoved", "none", (x, y)).await?;
             self.mouse("mousePressed", "left", (x, y)).await?;
             let missed = self.evaluate(MISSED).await? == true;
-            if drag != 0.0 && !missed {
+            if drag == 0.0 {
+                self.evaluate(HOLD).await?;
+            } else if !missed {
                 self.mouse("mouseMoved", "left", (x + drag, y)).await?;
             }
             self.mouse("mouseReleased", "left", (x + drag, y)).await?;

@@ -11,7 +11,6 @@ use latchkey_tests::wait::{until, within};
 use serde_json::json;
 use tokio::io::AsyncReadExt as _;
 
-/// The text that grows comes last, so that it cannot move a button in the middle of a click.
 const PAGE: &str = "<!doctype html><title>A page</title>
 <input id=field><select id=list><option>a<option>b</select>
 <button onclick=\"0\">First</button><button>Second</button><p id=said></p>
@@ -37,6 +36,21 @@ async fn serve() -> std::net::SocketAddr {
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move { axum::serve(listener, routes).await });
     address
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_click_reaches_a_button_that_moves_between_the_press_and_the_release() {
+    let address = serve().await;
+    let browser = Browser::start().await.unwrap();
+    let page = browser.page().await.unwrap();
+    page.goto(&format!("http://{address}/")).await.unwrap();
+    let move_on_press =
+        "addEventListener('mousedown', () => document.body.style.paddingTop = '200px')";
+    page.evaluate(move_on_press).await.unwrap();
+
+    page.click_named("button", "Second").await.unwrap();
+
+    page.sees_text("#said", "true Second").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -170,15 +170,7 @@ async fn each_filter_of_a_groups_link_is_visible_and_can_be_removed() {
 
         for name in ["Path", "Status", "Until", "Earlier unknown attempt", "Namespace"] {
             let button = format!(".active-filters [aria-label^='Remove filter {name}:']");
-            // The groups above reload after each removal, and can move the next button between
-            // the mouse's press and its release. So only the first removal uses the mouse.
-            if name == "Path" {
-                anna.click(&button).await?;
-            } else {
-                anna.sees(&button).await?;
-                anna.evaluate(&format!("document.querySelector({}).click()", json!(button)))
-                    .await?;
-            }
+            anna.click(&button).await?;
             let is_gone = format!("!document.querySelector({})", json!(button));
             anna.until("the filter is gone", &is_gone).await?;
         }
