@@ -21,13 +21,13 @@ const EVENTS_KEPT_DAYS: u64 = 7;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
-    /// The profile fits Stripe's API, and libraries made for it.
+    /// Defaults for clients of Stripe's API, such as Stripe's libraries.
     Stripe,
-    /// The profile fits the Agentic Commerce Protocol.
+    /// Defaults for clients of the Agentic Commerce Protocol.
     Acp,
-    /// The profile fits the Universal Commerce Protocol.
+    /// Defaults for clients of the Universal Commerce Protocol.
     Ucp,
-    /// The profile fits a sender of events that has no `source`, and keeps events for 7 days.
+    /// Defaults for an event sender that `source` does not list. Latchkey keeps events for 7 days.
     Events,
 }
 

@@ -53,7 +53,8 @@ pub struct Rule {
     pub stranger_keys_max: u32,
     /// How requests are fingerprinted: the current settings, then earlier ones that are still recognised.
     pub fingerprints: Vec<Recipe>,
-    /// The headers of the rule's `profile` that old keys compare, such as `Stripe-Account`.
+    /// The headers that the configuration's `profile` added to the fingerprint in earlier releases, such as
+    /// `Stripe-Account`. With them, retries still match the keys that those releases have stored.
     pub profile_headers: &'static [&'static str],
     /// The encoding of a body that declares none.
     pub charset: Charset,
@@ -142,7 +143,8 @@ pub struct KeyRule {
     /// Alternative lists of request parts that make up the key. The first list whose parts are all
     /// present is used. `key.query` is one list with one part.
     pub forms: Vec<Vec<Part>>,
-    /// The one request part that old keys of this rule's webhook sender consist of.
+    /// For a known webhook sender, the request part with the event's id. Release 0.2.0 stored events under that
+    /// id alone, so the filter also looks there.
     pub first_id: Option<Part>,
     /// Whether a key is unique per client, per endpoint or per URL.
     pub scope: KeyScope,
@@ -154,7 +156,8 @@ pub struct KeyRule {
     pub length_max: usize,
     /// Which key the upstream gets.
     pub upstream: UpstreamKey,
-    /// Which key the upstream gets with a request that has no body.
+    /// Which key the upstream gets with a request that has no body. Proxies that are written in Go repeat such a
+    /// request if it has `Idempotency-Key`, so its default differs.
     pub upstream_without_body: UpstreamKey,
     /// Whether the rule has `one_at_a_time`. `forms` then has a single request part, such as a cookie, which
     /// identifies a customer's session instead of an idempotency key.
@@ -186,7 +189,8 @@ pub struct ResponseRule {
     pub errors: ErrorFormat,
     /// Request headers that every response repeats, in lower case.
     pub echo: Vec<String>,
-    /// Whether the rule has `one_at_a_time`, so that no error may invite a retry.
+    /// Whether the rule has `one_at_a_time`. Its requests have no key, so a retry could pay again, and no error may
+    /// invite one.
     pub is_session: bool,
 }
 
@@ -195,16 +199,16 @@ pub struct ResponseRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum UpstreamKey {
-    /// Your service gets the upstream key, different for each client, in `Idempotency-Key` and in
-    /// the rule's own header.
+    /// Your service gets the upstream key, a UUID that Latchkey derives from the client and its key.
+    /// The UUID arrives in `Idempotency-Key`, and in the header that `key.header` names.
     #[default]
     Derived,
-    /// Your service gets the upstream key in `Idempotency-Operation` and in the rule's own header,
-    /// but never in `Idempotency-Key` or `X-Idempotency-Key`. Caddy, Traefik and other Go proxies
-    /// repeat requests that have `Idempotency-Key` or `X-Idempotency-Key`.
+    /// Your service gets Latchkey's UUID for the key in `Idempotency-Operation` and the header that
+    /// `key.header` names, but never in `Idempotency-Key` or `X-Idempotency-Key`. Caddy, Traefik
+    /// and other Go proxies repeat requests that have `Idempotency-Key` or `X-Idempotency-Key`.
     Operation,
     /// Your service gets the client's own key in its own header. The client's `Idempotency-Key` and
-    /// `Accept-Encoding` pass unchanged, so that its signature stays valid.
+    /// `Accept-Encoding` pass unchanged, so that a signature over them stays valid.
     Client,
 }
 
@@ -314,7 +318,7 @@ pub struct OnConflict {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnStateFailure {
-    /// Latchkey rejects the request during the outage.
+    /// Latchkey rejects requests while its server or store is down.
     #[default]
     Reject,
     /// During the outage, a request passes unguarded, and its response has
@@ -349,7 +353,7 @@ pub struct RetryRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum UnkeyedRetries {
-    /// Envoy sends an unguarded request once, because a retry without a key can pay twice.
+    /// Envoy does not retry an unguarded request, because a retry without a key can pay twice.
     #[default]
     Strip,
     /// Envoy retries an unguarded request as it would without Latchkey.

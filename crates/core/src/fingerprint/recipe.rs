@@ -18,11 +18,11 @@ pub enum BodyMode {
     /// differ, but numbers count as they are written. Latchkey compares bodies that are not JSON by
     /// their bytes.
     Json,
-    /// Latchkey compares bodies as with `json`, but `1.0` is `1`, and parameters of the content
-    /// type do not count.
+    /// Latchkey compares JSON by value like `json`, but `1.0` equals `1`, and content type
+    /// parameters are ignored.
     JsonValues,
-    /// Latchkey compares only headers, and for events nothing. `fingerprint.body: ignore` needs
-    /// `key.scope: url`.
+    /// Latchkey ignores the body and compares only headers. For events, it compares nothing.
+    /// `fingerprint.body: ignore` needs `key.scope: url`.
     Ignore,
 }
 
@@ -34,7 +34,7 @@ pub enum HostMode {
     /// A request to another host is a different request.
     #[default]
     Compare,
-    /// All hosts of the rule are one service.
+    /// A retry can go to any host that the rule matches.
     Ignore,
 }
 

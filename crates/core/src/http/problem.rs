@@ -45,8 +45,8 @@ pub enum ErrorFormat {
     Acp,
     /// Errors have `code` and `content`, as in the Universal Commerce Protocol.
     Ucp,
-    /// Errors look as with `problem`, but always have status 503, because some senders of events
-    /// take a 4xx for a success.
+    /// Errors are problem details, but always have status 503, because some senders of events take
+    /// a 4xx for a success.
     Events,
 }
 

@@ -52,7 +52,7 @@ pub enum KeySyntax {
     Lenient,
     /// The key is printable ASCII, and any quotes are part of the key.
     Opaque,
-    /// Latchkey reads keys as with `lenient`, but takes a key with invalid quotes as it is.
+    /// Quotes are optional as with `lenient`, but invalid quotes become part of the key.
     Any,
 }
 

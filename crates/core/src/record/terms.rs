@@ -41,7 +41,7 @@ pub struct Terms {
 #[serde(rename_all = "snake_case")]
 pub enum OnAmbiguous {
     /// A retry after an unknown outcome runs. Choose `reexecute` only if your service rolls back,
-    /// or removes duplicates by the key that Latchkey derives for it.
+    /// or removes duplicates by the UUID that Latchkey sends it for each key.
     Reexecute,
     /// The Latchkey server asks your service, at the URL in the server's setting `ask`, whether the
     /// attempt went through, and follows the answer. Without an answer from your service, `ask`

@@ -92,9 +92,9 @@ impl Record {
         if self.is_only_observed() || self.subject.is_session() {
             return false;
         }
-        // Do not report this unauthenticated key's expiry, or anyone could fill the audit log with
-        // forged webhooks. A leftover is such a key that the service has not confirmed. It is
-        // reported only if losing it matters, as when it blocks retries.
+        // Anyone can send a forged webhook event, and so leave a key that the service has not
+        // confirmed: a leftover. If each expiry were reported, forged events could fill the audit
+        // log. So a leftover counts only if losing it matters, as when it blocks retries.
         if self.leftover().is_some() && !self.is_missed_if_dropped() {
             return false;
         }
@@ -134,6 +134,8 @@ impl Record {
         if self.has_used_all_attempts() {
             None
         } else if unknown || self.sent > 0 || self.is_bound_to_request() {
+            // Unlike `is_undecided`, this counts closed attempts too. They reached the service, so
+            // a provider's export can have a line about them.
             Some(Waiting::Unconfirmed)
         } else {
             Some(Waiting::WithoutEffect)
@@ -177,9 +179,11 @@ impl Record {
 }
 
 impl Record {
-    /// Whether a claim in `namespace` must respect this record. A request from observe mode is
-    /// ignored if it had no effect, or is from another namespace: for an old record, the
-    /// gateway has sent only a key's digest, which no server could verify.
+    /// Whether a claim in `namespace` must respect this record.
+    ///
+    /// A request from observe mode is ignored if it had no effect, or is from another namespace.
+    /// Gateways of earlier releases reported such a request by its key's digest alone, so no server
+    /// could verify that the key belonged to the gateway's namespace.
     pub(crate) fn counts_in(&self, namespace: &str) -> bool {
         self.tries().any(|tried| tried.try_counts_in(namespace))
     }
@@ -199,7 +203,8 @@ impl Record {
 
 impl Stored {
     /// Whether this record or placeholder is unexpired and applies to a key in `namespace`. If not,
-    /// it counts as absent. A placeholder reserves a storage name, as a pointer to a record does.
+    /// the key counts as new. A placeholder stands in the store instead of a record, for example to
+    /// say that the record has moved.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
         match self {

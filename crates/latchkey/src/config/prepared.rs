@@ -1,5 +1,8 @@
 //! What `latchkey init` leaves next to `server.toml`. People replace that file, so it must not be
-//! the only one that knows the store. A store's *stamp* has its id and the time of its last write.
+//! the only one that knows the store.
+//!
+//! A store's *stamp* has its id and the time of its last write. If the store's stamp is older than
+//! the saved one, somebody has restored an old copy, and keys are lost.
 //!
 //! | file | has |
 //! |---|---|
@@ -96,7 +99,10 @@ impl Prepared {
         Self { data_dir: folder.unwrap_or(self.data_dir), ..self }
     }
 
-    /// Whether `url` is the prepared address. The id does not count here: an old copy has it too.
+    /// Whether `url` leads to the prepared store: the same server or file, and the same options that
+    /// choose a store, such as `schema`. The id does not count here: an old copy has it too.
+    ///
+    /// `latchkey init` saves a file's absolute path, but `url` may have a relative one.
     pub(crate) fn is_at(&self, url: &StoreUrl) -> bool {
         self.url.to_string() == url.clone().absolute().to_string()
             && (!self.has_options || self.url.address() == url.address())
@@ -131,6 +137,9 @@ impl Prepared {
 
     /// The files that may have this installation's last stamp. If the settings' folder was renamed,
     /// only the links lead there. A SQLite file in that folder then has a new address too.
+    ///
+    /// The newest stamp counts. So a missed file can hide a restore, and a file of another
+    /// installation can report a loss that did not happen.
     pub(crate) fn stamp_files(&self) -> Vec<PathBuf> {
         let stamp_file = self.stamp_file();
         let has_stamp_file = stamp_file.exists();

@@ -175,8 +175,8 @@ table! {
         kind: Kind::List("RULE=URL"),
         default: "",
         help: "`ask` is the URL that the server asks about a rule's unknown outcomes. The rule \
-               needs `on_ambiguous: ask`. `ask` is repeatable, and `NAMESPACE/RULE=URL` limits it \
-               to one namespace",
+               needs `on_ambiguous: ask`. `ask` is repeatable. Write `NAMESPACE/RULE=URL` to ask \
+               only about one namespace's keys",
         example: "payments=https://payments.internal/latchkey",
     };
     ASK_TRIAL = Row {
@@ -192,14 +192,15 @@ table! {
         kind: Kind::List("RULE=FILE"),
         default: "",
         help: "`lookup` names a JSON file that says how to find a rule's stuck keys in your API. \
-               The server resolves the keys that a lookup finds done. `lookup` is repeatable",
+               If your API shows that a request went through, the server resolves its key. \
+               `lookup` is repeatable",
         example: "payouts=lookup.json",
     };
     ASK_RATE = Row {
         name: "ask_rate",
         kind: Kind::Count,
         default: "50",
-        help: "`ask_rate` limits the server's questions per second to each URL",
+        help: "`ask_rate` limits how often per second the server asks each URL about stuck keys",
         example: "",
     };
     ASK_CA_FILE = Row {
@@ -296,8 +297,8 @@ table! {
         name: "secret_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "`secret_file` holds the gateways' secret, with which the server reads and records \
-               responses",
+        help: "`secret_file` holds the secret with which gateways encrypt responses. The server \
+               needs it to read and record responses",
         example: "",
     };
     TLS_CERT_FILE = Row {
@@ -341,7 +342,7 @@ table! {
         kind: Kind::Text("FORMAT"),
         default: "auto",
         help: "`output_format` formats the listen addresses on standard output as `text`, `json` \
-               or `auto`. `auto` uses the logs' format if logs and output go to one place",
+               or `auto`. `auto` follows `log_format` if standard output ends up in the logs",
         example: "",
     };
 }

@@ -86,6 +86,8 @@ pub struct Stream {
     host: Rc<dyn Host>,
     /// `None` if the root context has no valid configuration.
     shared: Option<Rc<Shared>>,
+    /// Where the worker keeps the streams that wait for the service to name their caller. The root
+    /// context resumes them there.
     parked: Rc<Parked>,
     state: StreamState,
     /// The bytes of the incomplete request body that are charged to the memory limit in
@@ -98,7 +100,8 @@ pub struct Stream {
     has_origin: bool,
     /// Set while the request counts in a gauge of open requests.
     effect: Option<Effect>,
-    /// Whether the revision of the rules counts the request as one that it may observe.
+    /// Whether the request is counted as running under rules that observe. Newer rules that enforce
+    /// wait until such requests have ended.
     may_be_observed: bool,
     /// Set for a webhook event: the report to send if it is rejected, or is replayed for another
     /// body.
@@ -109,11 +112,13 @@ pub struct Stream {
     rule: Option<usize>,
     /// Why no rule guards the request. It is counted at its end, when its status is known.
     missed: Option<Missed>,
-    /// What the filter has asked the service about who calls, until all have their answers.
+    /// The filter's questions to the service about the caller's name. They stay here until each
+    /// of them has an answer.
     questions: Vec<Question>,
-    /// What the whole request counts in [`Shared::unnamed`] meanwhile: a caller, and bytes.
+    /// While those questions are open: the caller and the body's bytes that are charged to the
+    /// memory limit in [`Shared::unnamed`].
     unnamed_charge: Option<(String, usize)>,
-    /// Whether this only stands in for the stream, which waits for those answers.
+    /// Whether this is the empty `Stream` that Envoy keeps while the real one waits in `parked`.
     is_parked: bool,
 }
 

@@ -78,9 +78,9 @@ pub(super) struct Config {
     /// response with `Idempotent-Replayed` for a replay.
     #[serde(default)]
     pub(super) mark_first_responses: bool,
-    /// `paused` lists the paths and rules that start no request now. During a pause, finished keys
-    /// still replay, and other requests get 503. `latchkey pause`, `resume` and `apply` write
-    /// `paused` for you.
+    /// `paused` lists the paths and rules whose requests Latchkey keeps from your service for now.
+    /// During a pause, finished keys still replay, and other requests get 503. `latchkey pause`,
+    /// `resume` and `apply` write `paused` for you.
     #[serde(default)]
     pub(super) paused: Paused,
     /// `rules` lists 1 to 256 rules. The first rule that matches a request applies.
@@ -97,8 +97,8 @@ pub(super) struct Paused {
     /// that may change something, even without a key or a rule.
     #[cfg_attr(feature = "schema", schemars(length(max = PATHS_MAX)))]
     pub(super) paths: Vec<String>,
-    /// `paused.rules` names rules that are about to enforce, and stops only the requests that those
-    /// rules guard.
+    /// `paused.rules` names rules to pause while they switch from observing to enforcing. Only
+    /// requests that those rules guard are stopped.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = RULES_MAX)))]
     pub(super) rules: Vec<String>,
 }
@@ -142,8 +142,8 @@ pub(super) struct State {
     #[serde(default)]
     pub(super) token_optional: bool,
     /// `state.timeout_ms` is how long the filter waits for one call to the Latchkey server, 10 to
-    /// 3,000 ms. A client waits for at most three calls to the server. If the store is far away, a
-    /// call that also checks a retry budget gets twice `state.timeout_ms`.
+    /// 3,000 ms. A request waits for at most three calls to the Latchkey server. If latency to the
+    /// store is high, a call that also checks a retry budget may take twice `state.timeout_ms`.
     #[serde(default = "State::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = STATE_TIMEOUT_MIN_MS, max = STATE_TIMEOUT_MAX_MS)))]
     pub(super) timeout_ms: u32,
@@ -155,10 +155,10 @@ pub(super) struct State {
     /// HTTP, and tries a stream again within five minutes. Envoy logs once, at the level `info`,
     /// why the filter cannot stream.
     ///
-    /// Envoy counts a stream as one request, also for circuit breakers. In the circuit breakers of
-    /// the Latchkey servers' cluster, leave room for three connections and requests per worker. Set
-    /// `state.stream` to `false` if you need Envoy's metrics, or a proxy's access log, for each
-    /// call to the server.
+    /// Envoy counts a stream to the server as one request, also for circuit breakers. In the
+    /// circuit breakers of the Latchkey servers' cluster, leave room for three connections and
+    /// requests per worker. Set `state.stream` to `false` if you need Envoy's metrics, or a proxy's
+    /// access log, for each call to the server.
     #[serde(default = "State::stream")]
     pub(super) stream: bool,
 }
@@ -168,32 +168,33 @@ pub(super) struct State {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Limits {
-    /// `limits.executions_max` is how many guarded requests a worker can have in flight, 1 to
-    /// 65,536. Requests over `executions_max` wait while places keep coming free, and otherwise
-    /// get 503. You need `executions_max` because Envoy's connection limits do not count requests
-    /// that the filter sends itself (`detached`).
+    /// `limits.executions_max` is how many guarded requests a worker can have in flight, 1
+    /// to 65,536. Requests over `executions_max` wait in a queue, and get 503 if the queue stalls.
+    /// You need `executions_max` because Envoy's connection limits do not count requests that the
+    /// filter itself sends to your service.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTIONS_MAX)))]
     pub(super) executions_max: u32,
     /// `limits.bytes_max` is how many bytes of bodies a worker holds in memory, up to 512 MiB. A
     /// request whose own body does not fit into `bytes_max` gets 503. A request also reserves
-    /// memory of the size of its endpoint's recent responses, and gets 503 if that memory is not
-    /// free within 10 s.
+    /// memory for its response, judging by the endpoint's recent responses. It gets 503 if that
+    /// memory is not free within 10 s.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = BYTES_MAX)))]
     pub(super) bytes_max: u64,
-    /// `limits.waiters_max` is how many duplicates can wait for their first request's outcome, 0 to
-    /// 65,536. Duplicates over `waiters_max` get 409 at once. Waiting duplicates also count towards
-    /// `limits.executions_max`.
+    /// `limits.waiters_max` is how many duplicates can wait for their first request's outcome, 0
+    /// to 65,536. If `waiters_max` duplicates are already waiting, the next gets 409 at once.
+    /// Waiting duplicates also count towards `limits.executions_max`.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = WAITERS_MAX)))]
     pub(super) waiters_max: u32,
-    /// `limits.client_percent` is the share, 1 to 100 %, that one client can hold of what other
-    /// clients leave free of `executions_max` and `bytes_max`. Requests over a client's share wait,
-    /// or get 503. Set `client_percent` to 100 if all requests come from one client.
+    /// `limits.client_percent`, 1 to 100 %, limits one client's share of `executions_max` and
+    /// `bytes_max`. At 50, a client can use half of what other clients leave free. If a client
+    /// exceeds `client_percent`, its requests wait or get 503. If you have only one client, set
+    /// `client_percent` to 100, so that it can use everything.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub(super) client_percent: u32,
     /// `limits.listening_max` is how many timed-out calls to your service can stay open for a late
-    /// response, 0 to 65,536, for all workers of an Envoy together. Calls over `listening_max` end
-    /// at their timeout. Set `listening_max` to at most half of the calls that the circuit breakers
-    /// of your service's cluster allow, so that new payments have room.
+    /// response, 0 to 65,536, for all workers of an Envoy together. Beyond `listening_max` open
+    /// calls, the gateway hangs up at the timeout. Set `listening_max` to at most half of the calls
+    /// that the circuit breakers of your service's cluster allow, so that new payments have room.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = EXECUTIONS_MAX)))]
     pub(super) listening_max: u32,
 }

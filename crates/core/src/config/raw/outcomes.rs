@@ -13,12 +13,12 @@ use crate::http::classify::Word;
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Outcomes {
     /// `outcomes.succeeded` lists responses that mean that the request is done, and its order is
-    /// paid. If a rule has `outcomes.succeeded`, a 2xx or 3xx that fits no list leaves its order
-    /// unknown.
+    /// paid. If a rule has `outcomes.succeeded`, an unlisted 2xx or 3xx leaves it unknown whether
+    /// the order is paid.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) succeeded: Vec<Value>,
     /// `outcomes.pending` lists responses whose request may still succeed. No other request for a
-    /// pending order runs until you reopen the order.
+    /// pending order runs until you report that its payment failed (`latchkey keys reopen`).
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) pending: Vec<Value>,
     /// `outcomes.declined` lists responses whose request has failed without moving money. After a
@@ -34,8 +34,8 @@ pub(in crate::config) struct Outcomes {
     /// another key for the same order runs.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) not_done: Vec<Value>,
-    /// `outcomes.retryable` lists responses after which a retry runs. If a retryable status can
-    /// hide a success, as 503 can, no other request gets the key or its order.
+    /// `outcomes.retryable` lists responses after which a retry runs. After a retryable status that
+    /// can hide a success, such as 503, only the same request may use that key or pay that order.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<StatusOrCondition>"))]
     pub(in crate::config) retryable: Vec<Value>,
     /// `outcomes.ambiguous` lists responses that leave the outcome unknown, so `on_ambiguous`

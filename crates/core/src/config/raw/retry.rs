@@ -14,7 +14,7 @@ use crate::http::retry_after;
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Retry {
     /// `retry.attempts_max` limits a key's attempts that may have had an effect, 1 to 10,000.
-    /// Rejections such as 401 and 429 do not count towards `attempts_max`.
+    /// Rejections such as 401 and 429 do not use up a key's attempts.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = ATTEMPTS_MAX)))]
     pub(in crate::config) attempts_max: u32,
     /// `retry.retry_after_max_s` is the longest `Retry-After` that Latchkey enforces, up to
@@ -35,7 +35,8 @@ pub(in crate::config) struct Retry {
     pub(in crate::config) budget: Option<RetryBudget>,
     /// `retry.client_budget` works like `retry.budget`, but for each client alone. Retries over
     /// `client_budget` get 429, and `null` turns that budget off. If all callers are one client
-    /// (`client.fixed`), `client_budget` is off by default, except in rules for events.
+    /// (`client.fixed`), retries have no per-client budget by default, except in rules for webhooks
+    /// and events.
     pub(in crate::config) client_budget: Option<RetryBudget>,
 }
 
@@ -44,8 +45,8 @@ pub(in crate::config) struct Retry {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Backoff {
-    /// `retry.backoff.base_s`, 1 to 3,600 s, is the starting value of the longest `Retry-After`,
-    /// which doubles with each attempt.
+    /// Latchkey's random `Retry-After` has an upper bound that starts at `retry.backoff.base_s`, 1
+    /// to 3,600 s, and doubles with each attempt.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) base_s: u32,
     /// `retry.backoff.cap_s` is the longest backoff, from `base_s` to 3,600 s.
@@ -63,8 +64,9 @@ pub(in crate::config) struct RetryBudget {
     /// three decimals.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = RATIO_MAX)))]
     pub(in crate::config) ratio: f64,
-    /// `min_per_s` is how many retries per second a budget allows even without first attempts, 0 to
-    /// 1,000,000. `min_per_s` defaults to 10 in `retry.budget`, and to 1 in `retry.client_budget`.
+    /// `min_per_s` is how many retries per second a budget allows even without first attempts, 0
+    /// to 1,000,000. `min_per_s` defaults to 10 retries per second for all clients together
+    /// (`retry.budget`), and to 1 for each client (`retry.client_budget`).
     #[cfg_attr(feature = "schema", schemars(range(max = MIN_PER_S_MAX)))]
     pub(in crate::config) min_per_s: Option<u32>,
     /// `window_s` is the time over which a retry budget counts attempts, 1 to 3,600 s.

@@ -24,9 +24,9 @@ use crate::record::OnAmbiguous;
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Rule {
     /// `name` identifies a rule in the dashboard, the metrics and Envoy's routes. Each rule needs
-    /// its own name, and `off` is reserved. `name` defaults to the rule's `source`, or else to
-    /// `default`. A renamed rule still finds its keys, but Envoy's routes and the server's `ask`
-    /// setting need the new name too.
+    /// its own name, and `off` is reserved. A rule without `name` is named after its webhook sender
+    /// (`source`), or else `default`. A renamed rule still finds its keys, but Envoy's routes and
+    /// the server's `ask` setting need the new name too.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>", extend("not" = { "const": NO_RULE })))]
     pub(in crate::config) name: Option<String>,
     /// `paths` lists 1 to 256 path prefixes whose requests the rule guards. Write each path as the
@@ -45,8 +45,8 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) profile: Option<Profile>,
     /// `source` sets the defaults for a sender of webhooks, such as where the id of an event is. A
-    /// rule with a `source` needs no `client`. A rule's own fields override the defaults of its
-    /// `source`.
+    /// rule that names a webhook sender needs no `client` field. A rule's own fields override the
+    /// webhook sender's defaults.
     ///
     /// ```json
     /// "paths": ["/hooks/stripe"],
@@ -73,9 +73,10 @@ pub(in crate::config) struct Rule {
     #[serde(default)]
     pub(in crate::config) key: Key,
     /// `once_per` lets each order of a client succeed only once, even if the client changes its key
-    /// or sends none. In `once_per`, name the order with 1 to 8 parts of the request, as in
-    /// `key.parts`. Under `once_per`, a request without an order gets 400. Operators can find a key
-    /// by its order, unless the rule has a `label`.
+    /// or sends none. Set `once_per` to where a request has its order id, such as `body:order.id`,
+    /// in 1 to 8 parts as in `key.parts`. With `once_per`, Latchkey answers 400 to a request that
+    /// lacks its order id. Operators can find a key by its order id, unless the rule's `label`
+    /// names another id.
     ///
     /// ```json
     /// "once_per": "body:order.id"
@@ -83,10 +84,10 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<OneOrMoreParts>"))]
     pub(in crate::config) once_per: Option<Parts>,
-    /// `orders` names the set of orders that `once_per` guards. Rules with the same `orders` share
-    /// their orders, as rules for card and wallet payments should, but refunds need another name.
-    /// If several rules have `once_per`, each of them needs `orders`. If you add `orders` later,
-    /// the rule still finds its earlier orders.
+    /// `orders` names a set of orders, each of which can succeed only once (`once_per`). Give card
+    /// and wallet rules the same `orders` name, so that only one can pay an order. Refunds need
+    /// another name. If several rules guard orders (`once_per`), each must set the field `orders`.
+    /// If you set the field `orders` later, the rule still remembers which orders are paid.
     ///
     /// ```json
     /// "once_per": "body:order.id",
@@ -97,9 +98,9 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) orders: Option<String>,
     /// `one_at_a_time` keeps the requests of one session from overlapping, for a shop whose cart
     /// lives in that session. In `one_at_a_time`, name one secret part of the request that
-    /// identifies the session, such as a cookie. A rule with `one_at_a_time` needs no key, `client`
-    /// or `outcomes`, and lets requests without a session pass. By default, a request waits for its
-    /// session for 2 s longer than `execute.timeout_ms`.
+    /// identifies the session, such as a cookie. A rule that serialises sessions needs no key, and
+    /// no `client` or `outcomes` field. Requests without a session pass. By default, a request
+    /// waits for its session for 2 s longer than `execute.timeout_ms`.
     ///
     /// ```json
     /// "one_at_a_time": "cookie:sessionid"
@@ -109,9 +110,9 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) one_at_a_time: Option<String>,
     /// `cooldown_s` is how long `one_at_a_time` blocks a shopper's session after a request that may
     /// have paid, by default 60 s. During a cooldown, the session's requests get 409
-    /// `idempotency-may-have-paid` from each rule that has a cooldown. A decline, a plain refusal
-    /// and the outcome `not_done` start no cooldown. Set `cooldown_s` to 0 for a step that does not
-    /// pay.
+    /// `idempotency-may-have-paid` from each rule that has a cooldown. A session is not blocked
+    /// after a decline, a refusal such as 422, or a response that means "nothing done"
+    /// (`not_done`). Set `cooldown_s` to 0 for a step that does not pay.
     ///
     /// ```json
     /// "one_at_a_time": "cookie:sessionid", "cooldown_s": 0
@@ -121,9 +122,9 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) cooldown_s: Option<u32>,
     /// `label` says where a request has your own id for the operation, such as an order number.
     /// Operators can find a key by its label. A bare name in `label`, such as `reference`, means
-    /// the header of that name, or else that field of the body. A `label` such as `body:order.id`
-    /// or `path:order` means only that place. Latchkey stores a label's first 128 bytes,
-    /// unencrypted.
+    /// the header of that name, or else that field of the body. With a prefix, as in
+    /// `body:order.id` or `path:order`, Latchkey looks for the label only there. Latchkey stores a
+    /// label's first 128 bytes, unencrypted.
     ///
     /// ```json
     /// "label": "body:order.id"
@@ -140,8 +141,8 @@ pub(in crate::config) struct Rule {
     /// In `client`, use exactly one of `header`, `jwt_claim`, `uri_san`, `path` and `fixed`. A
     /// client's name has up to 512 bytes of UTF-8, without control characters.
     ///
-    /// A rule needs `client`, unless it has `one_at_a_time` or a `source`. A `source`, which names
-    /// a sender of webhooks, implies one client of that name, such as
+    /// A rule needs the field `client`, unless it serialises sessions (`one_at_a_time`) or names a
+    /// webhook sender (`source`). A webhook sender counts as one client of that name, such as
     /// `{ "fixed": "stripe-events" }`.
     ///
     /// ```json
@@ -149,14 +150,16 @@ pub(in crate::config) struct Rule {
     /// ```
     pub(in crate::config) client: Option<Client>,
     /// `open_to_strangers` says whether callers without authentication can reach a rule, as with
-    /// webhooks. If `open_to_strangers` is `true`, `stranger_keys_max` limits all keys that your
-    /// service has not confirmed, and if it is `false`, none. By default, Latchkey derives
-    /// `open_to_strangers` from `client`, `profile` and `source`.
+    /// webhooks. If `open_to_strangers` is `true`, all keys that your service has not confirmed
+    /// count towards a limit (`stranger_keys_max`). If it is `false`, no key counts. By default,
+    /// Latchkey infers whether callers are authenticated from the fields `client`, `profile` and
+    /// `source`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) open_to_strangers: Option<bool>,
     /// `stranger_keys_max` keeps forged requests from filling the store. For callers without
-    /// authentication, a rule keeps up to `stranger_keys_max` keys of each kind: refused, failed
-    /// and stuck. `stranger_keys_max` is 1 to 100,000, by default 10,000.
+    /// authentication, a rule keeps up to `stranger_keys_max` refused keys, and as many failed and
+    /// as many stuck keys. The limit on unauthenticated callers' keys is 1 to 100,000, by
+    /// default 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = crate::retention::strangers::KEYS_MAX_LIMIT)))]
     pub(in crate::config) stranger_keys_max: Option<u32>,
@@ -167,7 +170,8 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) fingerprint: Fingerprint,
     /// `charset` is the encoding, such as `windows-1252` or `shift_jis`, of a request or response
     /// body that declares none. `charset` defaults to `utf-8`. If you change `charset`, keep its
-    /// old value in `previous`, because the encoding decides which names Latchkey reads in a body.
+    /// old value in the field `previous`, because Latchkey may now read different ids from the same
+    /// body.
     ///
     /// ```json
     /// "charset": "windows-1252"
@@ -177,12 +181,12 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) charset: Option<String>,
     /// `previous` lets a rule find the keys that it stored before you changed the rule. Each entry
     /// of `previous` has the old values of the fields that you changed: `namespace`, `profile`,
-    /// `source`, `key`, `once_per`, `orders`, `client`, `charset` or `fingerprint`. Copy each
-    /// changed field into `previous` as a whole, and write `null` for a field that the rule did not
+    /// `source`, `key`, `once_per`, `orders`, `client`, `charset` or `fingerprint`. Copy a changed
+    /// field's whole old value into `previous`, and write `null` for a field that the rule did not
     /// have.
     ///
-    /// Put the latest change first in `previous`. `previous` can have 7 entries, or 3 together with
-    /// `previous_namespace` or `orders`.
+    /// Put the latest change first in `previous`. `previous` can list 7 earlier versions of a rule,
+    /// or 3 if you also set `previous_namespace` or `orders`.
     ///
     /// ```json
     /// "client": { "header": "x-tenant", "realm": "renamed" },
@@ -195,9 +199,9 @@ pub(in crate::config) struct Rule {
     /// `latchkey envoy-config --into` chooses an `execute` that fits your routes.
     #[serde(default)]
     pub(in crate::config) execute: Execute,
-    /// `lease_ms` is how long a gateway's running keys stay blocked if the gateway dies. A gateway
-    /// renews its leases, so `lease_ms` does not limit how long a request takes. Set `lease_ms` to
-    /// between 5,000 and 3,600,000 ms, and to at least six times `state.timeout_ms`.
+    /// `lease_ms` is how long a gateway's running keys stay blocked if the gateway dies. A live
+    /// gateway keeps extending the block, so `lease_ms` does not limit a request's duration. Set
+    /// `lease_ms` to between 5,000 and 3,600,000 ms, and to at least six times `state.timeout_ms`.
     #[serde(default = "Rule::lease_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = LEASE_MIN_MS, max = LEASE_MAX_MS)))]
     pub(in crate::config) lease_ms: u64,
@@ -229,8 +233,8 @@ pub(in crate::config) struct Rule {
     #[serde(default = "Rule::on_ambiguous")]
     pub(in crate::config) on_ambiguous: OnAmbiguous,
     /// `second_person` makes a second operator approve each release, resolve and delete of the
-    /// rule's keys. If you turn `second_person` on, it applies to an existing key without a result
-    /// from that key's next retry.
+    /// rule's keys. After you turn `second_person` on, an older key without a result needs approval
+    /// only once its client has retried.
     #[serde(default)]
     pub(in crate::config) second_person: bool,
     /// `on_state_failure` says what happens to a request while the Latchkey server or its store is
@@ -239,15 +243,15 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) on_state_failure: OnStateFailure,
     /// `on_store_loss` says what happens after the store has lost data, until an operator
     /// acknowledges the loss. `on_store_loss` defaults to `reject`, which costs each guarded
-    /// request one more round trip to the store. `on_store_loss` defaults to `continue` if a rule
-    /// accepts repeats anyway, with `on_ambiguous: reexecute`, `on_state_failure: pass` or
-    /// `one_at_a_time`.
+    /// request one more round trip to the store. By default, requests keep running after a loss
+    /// (`continue`) if the rule already lets a request run twice, with `on_ambiguous: reexecute`,
+    /// `on_state_failure: pass` or `one_at_a_time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) on_store_loss: Option<OnStoreLoss>,
     /// `outcomes` says what the responses of your service mean. Each list in `outcomes` takes
-    /// statuses from 200 to 599, and conditions on `status`, `header:NAME` and `body:FIELD`. In
-    /// `outcomes`, a condition outranks a bare status. `outcomes` does not apply to Envoy's own
-    /// responses.
+    /// statuses from 200 to 599, and conditions on `status`, `header:NAME` and `body:FIELD`. If a
+    /// response matches both a condition and a listed status, the condition wins. `outcomes` does
+    /// not apply to Envoy's own responses.
     ///
     /// ```json
     /// "outcomes": { "succeeded": [{ "body:result": "Paid" }], "declined": [{ "body:result": "Refused" }], "not_done": [503] }
@@ -316,8 +320,8 @@ pub(in crate::config) struct Match {
     /// cannot guard CONNECT, OPTIONS and TRACE.
     ///
     /// Without `match.methods`, a rule also guards a PUT or DELETE that has a key and matches no
-    /// other rule. A rule for orders, sessions or events, or with keys from a whole body, a path or
-    /// a cookie, guards no PUT or DELETE by default.
+    /// other rule. By default, PUT and DELETE stay unguarded if the rule guards orders, sessions or
+    /// events, or builds keys from the whole body, the path or a cookie.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<Method>>", length(min = 1, max = METHODS_MAX)))]
     pub(in crate::config) methods: Option<Vec<String>>,
@@ -364,7 +368,7 @@ pub(in crate::config) struct Key {
     #[cfg_attr(feature = "schema", schemars(with = "Option<Header>"))]
     pub(in crate::config) header: Option<String>,
     /// `key.also` lists other headers that can have the key instead of `key.header`. A request may
-    /// have each key header once, and all of them must have the same key.
+    /// send the key in several headers, once in each, but the values must match.
     ///
     /// ```json
     /// "key": { "also": ["x-idempotency-key"] }
@@ -392,8 +396,8 @@ pub(in crate::config) struct Key {
     pub(in crate::config) query: Option<String>,
     /// `key.parts` builds the key from up to 8 parts of a request, instead of one header. A part is
     /// `header:NAME`, `cookie:NAME`, `query:NAME`, `path:NAME` or `body:FIELD`. The part `body` is
-    /// the whole body, and any other bare word is a header. Put the id that operators search for
-    /// last in `key.parts`. A request that lacks one of `key.parts` has no key.
+    /// the whole body, and any other bare word is a header. Operators search by a key's last part,
+    /// so put the id that they know last. A request that lacks one of `key.parts` has no key.
     ///
     /// ```json
     /// "key": { "parts": ["x-depot", "body:event.id"] }
@@ -402,8 +406,8 @@ pub(in crate::config) struct Key {
     pub(in crate::config) parts: Vec<String>,
     /// `key.fallback` has up to 8 alternatives to `key.parts`, for a sender whose requests come in
     /// several forms. If a request lacks one of `key.parts`, Latchkey uses the first list in
-    /// `key.fallback` for which the request has every part. Two lists of parts that yield the same
-    /// values yield the same key.
+    /// `key.fallback` for which the request has every part. The same values make the same key,
+    /// wherever in the request they are.
     ///
     /// ```json
     /// "key": { "parts": ["x-event-id"], "fallback": [["body:event.id"]] }
@@ -423,9 +427,9 @@ pub(in crate::config) struct Key {
     /// `key.upstream` says which key your service gets. Latchkey makes the upstream key from the
     /// client's name and the client's key, so two clients never have the same upstream key.
     ///
-    /// `key.upstream` defaults to `derived`. If unknown outcomes block retries
-    /// (`on_ambiguous: hold`), `key.upstream` defaults to `operation` for a request without a body,
-    /// which a proxy behind Envoy would otherwise repeat.
+    /// `key.upstream` defaults to `derived`. A proxy behind Envoy may repeat a request that has
+    /// `Idempotency-Key` and no body. If unknown outcomes block retries (`on_ambiguous: hold`),
+    /// requests without a body default to `operation`, which removes `Idempotency-Key`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::config) upstream: Option<UpstreamKey>,
 }
@@ -480,18 +484,18 @@ pub(in crate::config) struct Client {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) host: Option<String>,
-    /// `client.fixed` treats all callers as one client with the name that you give. Callers of a
-    /// fixed client share their keys, and only a request with the first request's credentials gets
-    /// the stored response.
+    /// `client.fixed` treats all callers as one client with the name that you give. With
+    /// `client.fixed`, all callers share their keys, but a retry gets the stored response only with
+    /// the first request's credentials.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) fixed: Option<String>,
     /// `client.realm` keeps a rule's clients apart from clients of the same name in other rules.
-    /// With the realm `partners`, the client `acme` becomes `partners:acme`. If the realm
-    /// `partners` exists, a `client` without a realm rejects names that start with `partners:`,
-    /// also in `previous`. A realm cannot contain `:`.
+    /// With the realm `partners`, the client `acme` becomes `partners:acme`. If any rule has the
+    /// realm `partners`, rules and `previous` entries without a realm reject client names that
+    /// start with `partners:`. A realm cannot contain `:`.
     ///
-    /// A new realm hides the keys that were stored before it, unless `previous` has the old
-    /// `client`.
+    /// If you add `client.realm`, Latchkey no longer finds the rule's stored keys, unless
+    /// `previous` lists the old `client` field.
     ///
     /// ```json
     /// "client": { "jwt_claim": "sub", "realm": "partners" }
@@ -516,8 +520,9 @@ pub(in crate::config) struct Fingerprint {
     /// encoding, duplicate names or lone surrogates.
     pub(in crate::config) body: BodyMode,
     /// `fingerprint.headers` lists up to 32 headers, or cookies as `cookie:NAME`, that a retry must
-    /// repeat with the same values. A credential in `fingerprint.headers` replaces the credentials
-    /// that Latchkey compares by default for a fixed or anonymous client.
+    /// repeat with the same values. If callers share one client (fixed or anonymous), Latchkey
+    /// compares their credentials by default. A credential that you list in `fingerprint.headers`
+    /// replaces those default credentials.
     ///
     /// ```json
     /// "fingerprint": { "headers": ["x-api-version"] }
@@ -556,8 +561,8 @@ pub(in crate::config) struct Fingerprint {
     pub(in crate::config) normalize: Option<Vec<Format>>,
     /// `fingerprint.previous` lists your earlier settings of `fingerprint`, so that retries of
     /// older keys still match. An entry of `fingerprint.previous` takes the same fields as
-    /// `fingerprint`, except `previous`. A rule's number of fingerprints times the number of
-    /// `secrets` can be at most 8.
+    /// `fingerprint`, except `previous`. The number of `fingerprint` versions, current and earlier,
+    /// times the number of `secrets` can be at most 8.
     ///
     /// ```json
     /// "fingerprint": { "body": "json", "previous": [{ "body": "raw" }] }
@@ -596,32 +601,32 @@ pub(in crate::config) struct Recipe {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_way())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Execute {
-    /// `execute.mode` says who sends the request to your service. The mode `attached` takes no
-    /// other field of `execute`.
+    /// `execute.mode` says who sends the request to your service. If Envoy's router sends the
+    /// request (`attached`), set no other field of `execute`.
     #[serde(default)]
     pub(in crate::config) mode: Mode,
-    /// `execute.cluster` names the cluster through which Latchkey sends requests to an internal
-    /// listener, which has your remaining filters and routes.
+    /// `execute.cluster` names a cluster that leads to a second, internal listener in the same
+    /// Envoy. Latchkey sends requests there, so that your later filters and routes still apply.
     ///
     /// The listener behind `execute.cluster` must add `x-latchkey-details` and
     /// `x-latchkey-attempts` to all responses, and `x-latchkey-redirected` if it follows redirects.
-    /// `latchkey envoy-config` writes a listener that fits `execute.cluster`.
+    /// `latchkey envoy-config` generates a listener that adds the required headers.
     ///
     /// ```json
     /// "execute": { "cluster": "latchkey_execute" }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) cluster: Option<String>,
-    /// `execute.context` gives the listener behind `execute.cluster` what your routes may read: the
-    /// client's address, the request's metadata, and the headers that Latchkey replaces.
-    /// `latchkey envoy-config --into` sets `execute.context` for the listener that it writes. Do
-    /// not set `execute.context` for your own listener, which would pass the context on to your
-    /// service.
+    /// `execute.context` forwards the client's address, the request's metadata and the headers that
+    /// Latchkey replaces to the second listener (`execute.cluster`), whose routes may need them.
+    /// `latchkey envoy-config --into` turns `execute.context` on for the second listener that it
+    /// generates. Do not set `execute.context` with a hand-written listener, which would pass the
+    /// client's address, the metadata and the replaced headers on to your service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) context: bool,
     /// `execute.direct` sends the request straight to the route's cluster, and skips later filters
-    /// and everything that the route changes, such as `prefix_rewrite`. `execute.direct` is the
-    /// default unless you set `execute.cluster` or `execute.mode: attached`.
+    /// and everything that the route changes, such as `prefix_rewrite`. Requests go straight to the
+    /// route's cluster by default, unless you set `execute.cluster` or `execute.mode: attached`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) direct: Option<bool>,
     /// `execute.timeout_ms` is how long your service has for its whole response, up to an hour, by
@@ -635,9 +640,9 @@ pub(in crate::config) struct Execute {
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTE_TIMEOUT_MAX_MS)))]
     pub(in crate::config) timeout_ms: Option<u32>,
     /// `execute.listen_ms` is how long the gateway waits for your service's late response after the
-    /// timeout, up to an hour. If `listen_ms` is 0, the gateway hangs up at the timeout.
-    /// `listen_ms` defaults to 300,000 ms, or to 0 if the rule reruns unknown outcomes
-    /// (`on_ambiguous: reexecute`) and is not for events.
+    /// timeout, up to an hour. If `listen_ms` is 0, the gateway hangs up at the timeout. By
+    /// default, the gateway waits 300,000 ms for a late response. The default is 0 if the rule
+    /// reruns unknown outcomes (`on_ambiguous: reexecute`), except for webhooks and events.
     #[cfg_attr(feature = "schema", schemars(range(max = LISTEN_MAX_MS)))]
     pub(in crate::config) listen_ms: Option<u32>,
 }
@@ -650,8 +655,8 @@ pub(in crate::config) enum Mode {
     /// Latchkey calls your service itself, so the request finishes even if the client hangs up.
     #[default]
     Detached,
-    /// Envoy's router sends the request, as it would without Latchkey. If the client hangs up, the outcome
-    /// is unknown.
+    /// Envoy's router sends the request, as it would without Latchkey. If the client hangs up
+    /// before your service responds, the outcome is unknown.
     Attached,
 }
 

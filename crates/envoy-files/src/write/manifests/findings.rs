@@ -14,8 +14,15 @@ pub(super) fn check_gateway(
     site: &Site,
     found: &mut Findings,
 ) {
+    // Envoy marks the filter's own calls with `x-envoy-internal`. Only a patch of the service's
+    // cluster removes that header, and the manifests patch only the `direct_clusters`.
+    let sends_internal_header = site.policies.direct_clusters.is_empty();
+    // The internal listener refuses clients with a certificate, unless `routes_ignore_certificates`
+    // is set. Only the configuration of a running Envoy can show that it is safe to set.
+    let refuses_certificates = !site.is_read;
+
     for (index, rule) in config.rules.iter().enumerate() {
-        if rule.asks_who_calls() && site.policies.direct_clusters.is_empty() {
+        if rule.asks_who_calls() && sends_internal_header {
             let place = document.places()(&format!("rules[{index}].client"));
             let what = "these manifests do not remove x-envoy-internal from the call that asks who \
                         a client is";
@@ -30,15 +37,14 @@ pub(super) fn check_gateway(
         let Execute::Detached { to, .. } = &rule.execute else { continue };
         let place = document.places()(&format!("rules[{index}].execute"));
         let is_direct = *to == ExecuteTo::Direct;
-        if is_direct && site.policies.direct_clusters.is_empty() {
-            // Envoy marks the filter's direct calls with `x-envoy-internal`. The control plane
-            // makes the service's cluster, and no manifest patches it to remove that header.
+        if is_direct && sends_internal_header {
+            // A direct call also skips the route, and so each header that the route would set.
             let what = "these manifests do not remove x-envoy-internal, and direct attempts keep \
                         a client's header that a route would overwrite";
             let instead =
                 r#"`"cluster": "latchkey_execute"`, or a service that trusts no such header"#;
             found.add(Lint::ClientsLookInternal, place, what, instead);
-        } else if !is_direct && !site.is_read && knows_clients_by_certificate(rule) {
+        } else if !is_direct && refuses_certificates && knows_clients_by_certificate(rule) {
             let what = "routes cannot set headers from a client's certificate in the internal \
                         listener, so it answers these clients with 403";
             let instead =
