@@ -6,13 +6,17 @@
 
 use std::ops::Range;
 
-use super::series::{ALWAYS, MINUTE_S, SAMPLE, STEP_S, Series};
+use super::series::{ALWAYS, HOUR_S, MINUTE_S, SAMPLE, STEP_S, Series};
 
 /// The minutes that the status counts. They are read anew each time, with all their clients.
 pub(crate) const RECENT_MINUTES: u64 = 15;
 
 /// A fall of successes counts from this share on. Smaller ones happen for no reason.
 const FALLEN_SHARE: f64 = 0.25;
+
+/// How long a time before and after a rise of bad requests is compared. A shorter time shows chance,
+/// and a longer one reaches into another time of day.
+const COMPARED_S: u64 = 5 * MINUTE_S;
 
 /// The fewest bad requests for a finding. Fewer are an accident, or one customer's. It is below 20,
 /// to leave room for reports that are on their way.
@@ -108,59 +112,54 @@ pub(super) fn replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64
     (have_multiplied && keep_pace).then_some(since_s)
 }
 
-/// Since when bad requests have come in place of some of the good ones: they multiplied by
-/// [`CHANGE`] just as the good ones fell.
+/// Since when bad requests have come in place of some of the good ones, with a high share.
+pub(super) fn partial_replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
+    // A share can be high all day, so the replacement can have begun at any moment since then.
+    let high_since_s = high_share(bad, good, now_s)?;
+    let mut starts = bad.buckets(&(high_since_s..now_s)).map(|(at_s, _)| at_s);
+    starts.find(|&since_s| is_partly_replaced(bad, good, &(since_s..now_s)))
+}
+
+/// Whether bad requests multiplied by [`CHANGE`] at the start of `time`, just as the good ones fell.
 ///
 /// A scanner takes no good request away. And if customers leave in the evening, the share of a
 /// steady scanner rises, but its rate stays.
-pub(super) fn partial_replacement(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
-    rise(bad, good, now_s)?;
-    // Go back from now to the last ordinary moment.
-    let mut starts = bad.buckets(&ALWAYS).map(|(at_s, _)| at_s);
-    let since_s = starts.rfind(|at_s| is_ordinary(bad, good, at_s.saturating_sub(1)))?;
-
-    // After a restart, good requests return with the bad ones. After the day's last one, none does.
-    if good.has_stopped(since_s) && good.has_stopped(since_s + MINUTE_S) {
-        return None;
+fn is_partly_replaced(bad: &Series, good: &Series, time: &Range<u64>) -> bool {
+    let usual = good.usual(time.start);
+    let compared_s = (usual.end - usual.start).max(COMPARED_S);
+    let beginning = time.start..time.end.min(time.start + compared_s);
+    // If no good request is left, the day may have ended. The other measures judge that.
+    if good.has_stopped(beginning.end) {
+        return false;
     }
 
-    let since = since_s..now_s;
-    let before = time_before(good, &since);
-    let have_multiplied = bad.rate(&since) >= CHANGE * bad.rate(&before);
-    (have_multiplied && has_lasting_fall(good, &since)).then_some(since_s)
+    // These minutes end with the last good request, so that a restart's gap does not count.
+    let before = good.whole_buckets_before(usual.end, compared_s - STEP_S);
+    // A few quiet minutes of a scanner are no change, so a longer time counts too. An earlier
+    // incident can fill the hour, and an earlier scanner the day, so the lower rate counts.
+    let rate_in_last = |length_s| bad.rate(&good.whole_buckets_before(time.start, length_s));
+    let everyday_rate = rate_in_last(HOUR_S).min(rate_in_last(u64::MAX));
+    let earlier_rate = bad.rate(&(before.start..time.start)).max(everyday_rate);
+
+    let latest = time.end.saturating_sub(compared_s).max(time.start)..time.end;
+    let is_high = |part| bad.rate(part) >= CHANGE * earlier_rate;
+    let have_multiplied = bad.sum(time) >= ENOUGH && is_high(&beginning) && is_high(&latest);
+
+    have_multiplied && has_lasting_fall(good, good.rate(&before), time, compared_s)
 }
 
-/// Whether the share of bad requests is calm at `at_s`, or is not far above that of the day so far.
-fn is_ordinary(bad: &Series, good: &Series, at_s: u64) -> bool {
-    let latest = good.stretch(at_s + 1, SAMPLE, MINUTE_S);
-    let earlier = Mix::of(bad, good, &(0..latest.start));
-    is_calm(bad, good, at_s) || !Mix::of(bad, good, &latest).is_far_worse_than(earlier)
-}
-
-/// The time with which `time` is compared. It is as long, but at most [`RECENT_MINUTES`], or what
-/// rare `successes` need for a usual rate. A longer one would reach back into the day's peak.
-fn time_before(successes: &Series, time: &Range<u64>) -> Range<u64> {
-    let usual = successes.usual(time.start);
-    let longest_s = (usual.end - usual.start).max(RECENT_MINUTES * MINUTE_S);
-    let length_s = time.end.saturating_sub(time.start).min(longest_s);
-
-    // Traffic may have begun in the middle of its first bucket, and the fall in the middle of
-    // its last. Such a bucket would hide a fall.
-    let first_whole_s = successes.first_from(0).unwrap_or(time.start) + STEP_S;
-    let end_s = time.start.saturating_sub(STEP_S);
-    end_s.saturating_sub(length_s).max(first_whole_s)..end_s
-}
-
-/// Whether `successes` have been fewer throughout `time` than just before it, and at least
-/// [`SAMPLE`] are missing.
-pub(super) fn has_lasting_fall(successes: &Series, time: &Range<u64>) -> bool {
+/// Whether `successes` have been below their `usual_rate` throughout `time`, and at least [`SAMPLE`]
+/// are missing. Unlike the end of the day, the fall must show within `beginning_s`.
+pub(super) fn has_lasting_fall(
+    successes: &Series,
+    usual_rate: f64,
+    time: &Range<u64>,
+    beginning_s: u64,
+) -> bool {
     let length_s = time.end.saturating_sub(time.start);
-    let usual_rate = successes.rate(&time_before(successes, time));
     let missing = usual_rate * length_s as f64 - successes.sum(time) as f64;
 
-    // A fall must have begun at once, unlike the end of the day, and must still last.
-    let usual = successes.usual(time.start);
-    let beginning = time.start..time.end.min(time.start + usual.end - usual.start);
+    let beginning = time.start..time.end.min(time.start + beginning_s);
     let latest = successes.stretch(time.end, SAMPLE, MINUTE_S);
     let is_low = |part| successes.rate(part) <= (1.0 - FALLEN_SHARE) * usual_rate;
 

@@ -160,11 +160,19 @@ impl Series {
     }
 
     /// The time that shows how often requests usually came. It ends with the last of them before
-    /// `end_s`.
+    /// `end_s`, and is empty if there is none.
     pub(super) fn usual(&self, end_s: u64) -> Range<u64> {
         let time = self.stretch(self.end_before(end_s), SAMPLE, MINUTE_S);
         let from_s = time.start.max(time.end.saturating_sub(USUAL_MAX_S));
-        self.first_from(from_s).unwrap_or(time.end)..time.end
+        self.first_from(from_s).unwrap_or(time.end).min(time.end)..time.end
+    }
+
+    /// Up to `length_s` before the bucket that ends at `end_s`. Traffic may have changed in the middle
+    /// of that bucket, and have begun in the middle of its first one, so neither is included.
+    pub(super) fn whole_buckets_before(&self, end_s: u64, length_s: u64) -> Range<u64> {
+        let first_whole_s = self.first_from(0).unwrap_or(end_s) + STEP_S;
+        let end_s = end_s.saturating_sub(STEP_S);
+        end_s.saturating_sub(length_s).max(first_whole_s)..end_s
     }
 
     /// Whether the next request was overdue at `at_s`: the gap since the last one is as long as

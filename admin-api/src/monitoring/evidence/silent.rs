@@ -87,7 +87,9 @@ fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
         own.since(since.start) == 0 && !own.has_stopped(since.start) && own.has_stopped(since.end)
     };
 
-    has_lasting_fall(&all, &since)
+    let before = all.whole_buckets_before(since.start, since.end.saturating_sub(since.start));
+    let usual = all.usual(since.start);
+    has_lasting_fall(&all, all.rate(&before), &since, usual.end - usual.start)
         || ends_with_gateway(&all)
         || clients.any(|own| own.total() >= ENOUGH && ends_with_gateway(&own))
 }

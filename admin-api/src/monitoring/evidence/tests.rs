@@ -285,9 +285,13 @@ fn a_scanner_that_begins_soon_after_the_last_success_pages_nobody() {
 
 #[test]
 fn a_scanner_pages_nobody_when_traffic_falls_in_the_evening() {
-    for (scanner, first_minute, errors) in
-        [("steady", 0, 1), ("busy all day", 0, 3), ("new an hour later", 180, 2)]
-    {
+    for (scanner, first_minute, errors) in [
+        ("steady", 0, 1),
+        ("busy all day", 0, 3),
+        ("new ten minutes later", 130, 2),
+        ("new an hour later", 180, 2),
+        ("new 20 minutes before", 100, 4),
+    ] {
         for minute in (125..400).step_by(5) {
             let shop = Shop::default()
                 .with(0..120, "shop", 25, &[Succeeded])
@@ -309,8 +313,69 @@ fn a_scanner_of_the_night_pages_nobody_when_the_first_customers_return() {
 
 #[test]
 fn our_errors_are_urgent_if_they_take_successes_away_after_a_restart() {
-    let shop = healthy_until(30).with(31..40, "shop", 5, &[Succeeded]);
-    assert_eq!(shop.with(31..40, "", 5, &[Result(ClientUnknown)]).level(40), Some(Urgent));
+    for back in [31, 33] {
+        let shop = healthy_until(30).with(back..36, "shop", 5, &[Succeeded]);
+        let shop = shop.with(back..36, "", 5, &[Result(ClientUnknown)]);
+        assert_eq!(shop.level(36), Some(Urgent), "back in minute {back}");
+    }
+}
+
+#[test]
+fn our_errors_stay_urgent_for_longer_than_the_healthy_time_before_them() {
+    for everyday in [0, 1] {
+        let shop = healthy_until(30)
+            .with(0..300, "", everyday, &[Result(KeyMissing)])
+            .with(30..300, "shop", 5, &[Succeeded])
+            .with(30..300, "", 5, &[Result(KeyMissing)]);
+        assert_eq!(shop.level(300), Some(Urgent), "{everyday} all day");
+    }
+}
+
+#[test]
+fn our_errors_are_urgent_if_a_rollout_gives_them_to_half_of_the_requests() {
+    let mut shop = healthy_until(60);
+    for minute in 60..90 {
+        let errors = (minute - 59).min(5);
+        shop = shop.with(minute..minute + 1, "shop", 10 - errors, &[Succeeded]);
+        shop = shop.with(minute..minute + 1, "", errors, &[Result(KeyMissing)]);
+    }
+    assert_eq!(shop.level(90), Some(Urgent));
+}
+
+#[test]
+fn our_errors_are_urgent_again_if_a_bad_deploy_is_repeated_within_the_hour() {
+    let mut shop = healthy_until(120).with(150..170, "shop", 10, &[Succeeded]);
+    for minutes in [120..150, 170..180] {
+        shop = shop.with(minutes.clone(), "shop", 5, &[Succeeded]);
+        shop = shop.with(minutes, "", 5, &[Result(KeyMissing)]);
+    }
+    assert_eq!(shop.level(180), Some(Urgent));
+}
+
+#[test]
+fn our_errors_and_a_fall_of_successes_at_another_time_page_nobody() {
+    let faster_at_night = healthy_until(120)
+        .with(120..400, "shop", 3, &[Succeeded])
+        .with(0..400, "", 1, &[Result(KeyMissing)])
+        .with(300..400, "", 9, &[Result(KeyMissing)]);
+    assert_ne!(faster_at_night.level(400), Some(Urgent));
+
+    let evening_after_an_incident = healthy_until(120)
+        .with(120..180, "shop", 1, &[Succeeded])
+        .with(180..240, "shop", 10, &[Succeeded])
+        .with(240..260, "shop", 5, &[Succeeded])
+        .with(0..260, "", 1, &[Result(KeyMissing)])
+        .with(120..180, "", 9, &[Result(KeyMissing)]);
+    assert_ne!(evening_after_an_incident.level(260), Some(Urgent));
+}
+
+#[test]
+fn a_scanner_that_begins_after_a_batch_of_payments_pages_nobody() {
+    for minute in [133, 140, 160] {
+        let shop = healthy_until(minute).with(120..125, "shop", 100, &[Succeeded]);
+        let shop = shop.with(130..minute, "", 5, &[Result(KeyMissing)]);
+        assert_ne!(shop.level(minute), Some(Urgent), "minute {minute}");
+    }
 }
 
 #[test]
