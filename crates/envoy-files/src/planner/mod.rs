@@ -23,7 +23,7 @@ pub(crate) use self::scope::{FilterRoutes, Scope};
 use crate::checks::Retries;
 use crate::execution::{Side, change_by_connection, condition_on_connection};
 use crate::node::Node;
-use crate::read::{Route, jwt};
+use crate::read::{Dots, Route, jwt};
 
 /// The value of a route's `timeout` that turns it off.
 const NO_TIMEOUT_MS: u64 = 0;
@@ -116,7 +116,8 @@ pub(crate) fn plan<'a>(
         if scope.may_get_certificate_routes() {
             attach_reasons.push(AttachReason::FutureCertificateRoute);
         }
-        attach_reasons.extend(reader_of_connection(&reach).map(AttachReason::ReadsConnection));
+        attach_reasons
+            .extend(reader_of_connection(scope, rule, &reach).map(AttachReason::ReadsConnection));
     }
 
     let mode = if !attach_reasons.is_empty() {
@@ -145,7 +146,7 @@ pub(crate) fn may_attach(written: &Value) -> bool {
 }
 
 /// The first setting by which one of the rule's routes reads the client's connection.
-fn reader_of_connection<'a>(reach: &Reach<'a>) -> Option<Node<'a>> {
+fn reader_of_connection<'a>(scope: &Scope<'a>, rule: &Rule, reach: &Reach<'a>) -> Option<Node<'a>> {
     let reader = |route: &Route<'a>, sides: &[Side]| {
         condition_on_connection(route).or_else(|| change_by_connection(route, sides))
     };
@@ -154,8 +155,16 @@ fn reader_of_connection<'a>(reach: &Reach<'a>) -> Option<Node<'a>> {
     }
 
     // A client could choose another spelling of the path, so that its own value of a header reaches
-    // the service.
-    reach.fallbacks.iter().find_map(|route| reader(route, &[Side::Request]))
+    // the service. With `..`, a path can take any route with a prefix. Only the internal listener of
+    // `--into` refuses such a path.
+    let mut others = reach.fallbacks.clone();
+    if scope.control_plane.is_some() {
+        for manager in &scope.managers {
+            let routes = scope.gateway.routes_of_other_spellings(manager, rule, Dots::Pass);
+            others.extend(routes.into_iter().filter(|route| scope.runs_on(route)));
+        }
+    }
+    others.iter().find_map(|route| reader(route, &[Side::Request]))
 }
 
 fn timeout<'a>(reach: &Reach<'a>, written: &Value) -> Timeout<'a> {

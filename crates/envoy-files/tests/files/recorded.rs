@@ -107,6 +107,45 @@ fn set_frame_limit(value: &mut Value, frames: u64) {
     }
 }
 
+/// Envoy's `normalize_path` leaves `/search/%2e%2e;/payments` alone, and the filter guards it.
+#[test]
+fn a_rule_is_attached_if_a_path_with_dots_can_take_a_route_that_reads_the_connection() {
+    for form in ["istio-gateway", "istio-gateway-api"] {
+        for (matcher, is_reached) in [("prefix", true), ("path", false)] {
+            let with_search = |name: &str| {
+                let mut dump = serde_json::from_str(&read(form, name)).unwrap();
+                add_search_route(&mut dump, matcher);
+                document("dump.json", &dump.to_string())
+            };
+
+            let printed = print(form, with_search("prepared.json"), None, &Value::Null);
+            assert_eq!(printed.code, 0, "{form}, {matcher}: {}", printed.stderr);
+            assert_eq!(printed.stdout.contains(r#""attached""#), is_reached, "{form}, {matcher}");
+
+            let errors = errors(&with_search("installed.json"));
+            let is_reported = errors.iter().any(|it| it.lint.id() == "inner-needs-first-listener");
+            assert_eq!(is_reported, is_reached, "{form}, {matcher}: {errors:?}");
+        }
+    }
+}
+
+/// Adds a virtual host with a route for `/search`, which sets a header from the connection.
+fn add_search_route(value: &mut Value, matcher: &str) {
+    let first_route = &value["virtual_hosts"][0]["routes"][0];
+    if first_route["metadata"]["filter_metadata"]["istio"].is_object() {
+        let mut search = first_route.clone();
+        search["match"] = json!({ matcher: "/search" });
+        search["request_headers_to_add"] =
+            json!([{ "header": { "key": "x-port", "value": "%DOWNSTREAM_LOCAL_PORT%" } }]);
+        let host = json!({ "name": "search", "domains": ["search.example"], "routes": [search] });
+        value["virtual_hosts"].as_array_mut().unwrap().push(host);
+    } else if let Some(items) = value.as_array_mut() {
+        items.iter_mut().for_each(|item| add_search_route(item, matcher));
+    } else if let Some(fields) = value.as_object_mut() {
+        fields.values_mut().for_each(|field| add_search_route(field, matcher));
+    }
+}
+
 #[test]
 fn todays_manifests_are_those_that_the_control_planes_have_run() {
     for form in FORMS {

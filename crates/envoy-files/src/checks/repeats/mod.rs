@@ -23,7 +23,8 @@ const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-re
 /// The advice for an internal listener that may retry. It must set `x-envoy-max-retries` again,
 /// because the router that carries the filter's call consumes the filter's header.
 const ADD_HEADER_ADVICE: &str = "the header_mutation filter that `latchkey envoy-config` prints, \
-    which sets `x-envoy-max-retries: 0`. No route may change that header";
+    which sets `x-envoy-max-retries: 0`. No route may change that header, because another \
+    spelling of a guarded path can take any route";
 
 const SEPARATE_ROUTE_ADVICE: &str = "a separate route for guarded requests, without this policy";
 
