@@ -117,7 +117,7 @@ fn no_name(rule: &Rule, why: NoName) -> Problem {
         NoName::Failed(status) => return login_unavailable(status, rule.retry.backoff),
     };
     // A 403 comes for a valid login, so signing in again would not help.
-    let remedy = if status == 403 { "Use a login that may" } else { "Authenticate" };
+    let remedy = if status == 403 { "Give the login that right" } else { "Authenticate" };
     let detail =
         format!("{cause}, so this attempt was not sent. {remedy}, and retry with the same key.");
     Problem::new(Kind::ClientUnknown, status, detail)

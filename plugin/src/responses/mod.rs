@@ -2,8 +2,8 @@
 //!
 //! A *replay* is the stored response of an earlier request with the same idempotency key. A
 //! *problem* is an error of the gateway, by default as problem details in JSON. Many clients can
-//! share one [`HttpResponse`], so `add_retry_after`, `add_echo_headers` and `headers_for` run for
-//! each client, just before it is sent. The other methods run once, when the response is built.
+//! share one [`HttpResponse`], so whatever depends on the client, as in `for_recipient` and
+//! `headers_for`, is added for each client, just before the response is sent.
 
 mod errors;
 mod facts;

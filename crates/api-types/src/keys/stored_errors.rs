@@ -16,8 +16,8 @@ pub struct ReplayedError {
     pub status: u16,
     /// How many retries got this status since `first_at_us`.
     pub replays: u64,
-    /// How many requests got this status in a sudden run within the last hour. 0 if there was no run, or if an
-    /// operator has let its keys run again.
+    /// How many requests got this status in a sudden burst within the last hour, as after a bad deploy. 0 if
+    /// there was no burst, or if an operator has let its keys run again.
     #[serde(default)]
     pub run: u64,
     /// When the first replay came. Without replays, the same as `last_at_us`.
@@ -29,9 +29,9 @@ pub struct ReplayedError {
     /// When an operator let such keys run again, if no client has got the status since.
     #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
     pub rerun_at_us: Option<StoreTime>,
-    /// Whether keys with this status can run again.
+    /// Whether `latchkey keys rerun` accepts this status. It refuses a status that can follow a success.
     pub can_rerun: bool,
-    /// Whether you have to name the `Location` for that.
+    /// Whether the status is a redirect, so that `latchkey keys rerun` needs the exact `--location`.
     pub needs_location: bool,
 }
 
@@ -77,7 +77,7 @@ impl ListedError {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ReplayedErrorList {
-    /// Sudden runs first, then those with the most replays.
+    /// Sudden bursts first, then those with the most replays.
     pub errors: Vec<ListedError>,
     /// Whether the list is full, so that the oldest may be missing.
     pub is_cut: bool,

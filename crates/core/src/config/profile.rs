@@ -32,7 +32,7 @@ pub enum Profile {
 }
 
 impl Profile {
-    /// The headers that choose an account, which old keys of this profile compare.
+    /// The headers that choose an account. Earlier releases put them into this profile's fingerprints.
     pub(super) const fn account_headers(self) -> &'static [&'static str] {
         match self {
             // docs.stripe.com/connect/authentication, and docs.stripe.com/context.

@@ -28,7 +28,7 @@ pub(in crate::engine) struct NewRequest {
     /// The arrival on [`super::delay::Delay::working`]'s clock.
     pub(in crate::engine) arrived_working: Duration,
     /// Whether the worker was waiting for the server when this request entered the queue. If not,
-    /// other requests had taken its place, and no outage.
+    /// the request was queued because of other requests, and not because of an outage.
     pub(in crate::engine) was_server_awaited: bool,
 }
 

@@ -10,7 +10,9 @@
 //! The *lease* is how long a granted claim lasts without a renewal. A *waiter* is a duplicate that
 //! waits for another request's outcome, and polls by claiming again. A *candidate* is a fingerprint
 //! of the request with the key that the upstream would get. A claim offers several, and the server
-//! grants one. The methods here do no I/O: they push commands for Envoy to `out`.
+//! grants one. A *brief* claim saves time by offering only today's fingerprint, and is *completed*
+//! with the older ones if the server has a record. A *retry token* is one retry's share of a rule's
+//! retry budget. The methods here do no I/O: they push commands for Envoy to `out`.
 
 mod claim;
 
@@ -30,7 +32,8 @@ use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
 use crate::time::Instant;
 
-/// One event begins to hash no further request once it has hashed this many bytes again.
+/// Completing a brief claim hashes its request again. After this many bytes, one callback from Envoy
+/// completes no further claim.
 const REHASHED_BYTES_MAX: u64 = 1 << 20;
 
 impl Engine {
@@ -94,8 +97,9 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
-        // An invalid or paused request has found no record. A server that does not know
-        // `only_looks` grants its claim, which is then withdrawn.
+        // An invalid or paused request must not run. It claims only to look for a stored response,
+        // and these replies mean that there is none. A server that does not know the claim's field
+        // `only_looks` grants the claim, which is then withdrawn.
         if matches!(reply, Reply::Claimed(_) | Reply::NotClaimed(Verdict::Spent))
             && let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } =
                 &execution.stage
@@ -149,7 +153,7 @@ impl Engine {
         }
     }
 
-    /// Completes a brief claim, unless this event has hashed enough. The claim then goes out as it
+    /// Completes a brief claim, unless this callback has hashed enough. The claim then goes out as it
     /// is, and the server asks again.
     fn complete_claim(&mut self, id: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
@@ -441,7 +445,7 @@ impl Execution {
         }
 
         // "Running" after a report means that the server has recorded a timeout whose upstream call
-        // is still open. The server then lets no retry run, so a retry is safe to invite.
+        // is still open. A retry would only wait or get 409, so the client may be told to retry.
         if *reply == Reply::Reported
             && key_standing.is_some_and(|key| key.standing == Standing::Running)
             && let Some(rule) = rules.get(self.rule)

@@ -49,8 +49,8 @@ pub(super) struct Config {
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) previous_namespace: Option<String>,
     /// `secrets` lists 1 to 8 secrets that protect stored fingerprints and responses. New keys use
-    /// the first secret and the others only read older keys, so list several only while you rotate
-    /// a secret.
+    /// the first secret. The other secrets only read older keys, so list several only while you
+    /// rotate a secret.
     ///
     /// ```json
     /// "secrets": [{ "id": "2", "env": "LATCHKEY_SECRET_2" }, { "id": "1", "env": "LATCHKEY_SECRET" }]

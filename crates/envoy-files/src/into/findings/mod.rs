@@ -148,8 +148,8 @@ fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings
     }
 }
 
-/// Adds to `refusals` the obstacles for a filter that is already in the file, if its rules are
-/// *detached*: the filter sends their requests upstream itself.
+/// Adds to `refusals` the obstacles for a filter that is already in the file. Most concern only
+/// *detached* rules, whose requests the filter sends upstream itself.
 fn check_existing(target: &Target<'_>, refusals: &mut Findings) {
     check_stale_route(target, refusals);
     check_certificates(target, refusals);
@@ -169,6 +169,7 @@ fn check_existing(target: &Target<'_>, refusals: &mut Findings) {
         if let Inner::Managers(inner) = target.gateway.inner(cluster)
             && inner.iter().any(|inner| inner.restores_context())
         {
+            // Both listeners match the same routes, so each draws its own `runtime_fraction`.
             refuse_in_files(obstacles::of_chance(&reach), target, refusals);
         }
     }
@@ -200,7 +201,7 @@ fn refuse_in_files(obstacles: Vec<Obstacle>, target: &Target<'_>, refusals: &mut
     }
 }
 
-/// Adds a refusal if a later route could let a client forge its certificate's name.
+/// Adds a refusal if a route that RDS delivers in the future could let a client forge its certificate's name.
 fn check_certificates(target: &Target<'_>, refusals: &mut Findings) {
     if !target.scope().may_get_certificate_routes() {
         return;
@@ -229,8 +230,9 @@ fn check_certificates(target: &Target<'_>, refusals: &mut Findings) {
 fn check_stale_route(target: &Target<'_>, refusals: &mut Findings) {
     let manager = target.manager;
     let Some(guard) = target.guard else { return };
-    // Only the last filter before Latchkey and its carrier matters. After an earlier filter has
-    // discarded the route, nearly any next filter makes Envoy choose it again.
+    // Only the user's last filter before Latchkey matters. If an earlier one discards the route,
+    // Envoy chooses it again as soon as the next filter reads the route's settings. The carriers are
+    // our own filters, which save values for the internal listener.
     let mut before = guard.before().iter();
     let Some(last) = before.rfind(|filter| !CARRIERS_BEFORE.contains(&filter.name())) else {
         return;
@@ -239,6 +241,7 @@ fn check_stale_route(target: &Target<'_>, refusals: &mut Findings) {
 
     let can_change =
         routes.len() > 1 && (routes.iter().any(has_conditions) || manager.rewrites_path(last));
+    // Latchkey reads the route for its cluster, for the name of a rule, or for values to carry.
     let reads_route = target.config.rules.iter().any(is_direct)
         || routes.iter().any(|route| route.node.text(RULE).is_some())
         || guard.before().iter().any(|filter| filter.name() == CARRIER_BEFORE);

@@ -1,12 +1,13 @@
 //! `envoy-config --into --write`: moves the settings of our filters out of the user's file, into a
 //! folder next to it. Envoy loads them from there by ECDS, so the rules can change while it runs.
 //!
-//! Envoy takes one filter from each file. New settings always get a new file, so nothing that `--into`
-//! writes can reach a running Envoy, however the files are deployed. A new VM would cut off its
-//! requests. Only `apply` and `pause` change a file.
+//! Envoy takes one filter from each file. Settings from `--into` can need a new Wasm VM, which would
+//! cut off a running Envoy's requests. So new settings always get a new file, which Envoy reads only
+//! after a restart. Only `apply` and `pause` change a file.
 //!
-//! Without a valid file, Envoy would start and answer 500. So each Latchkey filter gets a
-//! *stand-in*, which keeps Envoy from starting without a secret.
+//! If the filter in a file cannot start, as without its secret, Envoy starts anyway and answers
+//! 500. So each Latchkey filter gets a *stand-in* in the user's own file. The stand-in checks the
+//! secrets' variables, and its failure keeps Envoy from starting.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -136,7 +137,7 @@ struct Files<'a> {
 
 impl Files<'_> {
     /// The filter keeps its `installed` file if its settings are the same. Otherwise it gets a name
-    /// that follows from those, and from the `bootstrap`, since several can share a directory.
+    /// that follows from its settings and the `bootstrap`, since several can share a directory.
     fn add_rules(
         &mut self,
         guard: &Guard<'_>,
@@ -154,7 +155,8 @@ impl Files<'_> {
             (*name).to_owned()
         } else {
             let bootstrap = Path::new(bootstrap).file_name().unwrap_or_default().to_string_lossy();
-            // After `apply`, a file no longer has the rules that gave it its name.
+            // After `apply`, a file no longer has the rules that gave it its name, so those rules
+            // must not get that name again. `root_id` counts each `apply`, and makes the name new.
             let revisions: Vec<_> =
                 installed.values().map(|old| &old["typed_config"]["config"]["root_id"]).collect();
             let origin = json!([bootstrap, filter, settings, revisions]);
@@ -204,6 +206,7 @@ fn stand_in(guard: &Guard<'_>, settings: &Value) -> Value {
     let token = guard.config().and_then(|config| config.state.token_env);
     let mut secrets = guard.variables();
     secrets.retain(|name| token.as_deref() != Some(name));
+    // The filter reads this as the names of the variables to check: `SECRET_1 SECRET_2;TOKEN`.
     let variables = format!("{};{}", secrets.join(" "), token.unwrap_or_default());
 
     let kind = "type.googleapis.com/google.protobuf.StringValue";
