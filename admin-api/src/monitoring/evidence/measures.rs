@@ -128,8 +128,12 @@ fn is_partly_replaced(bad: &Series, good: &Series, time: &Range<u64>) -> bool {
     let usual = good.usual(time.start);
     let compared_s = (usual.end - usual.start).max(COMPARED_S);
     let beginning = time.start..time.end.min(time.start + compared_s);
-    // If no good request is left, the day may have ended. The other measures judge that.
-    if good.has_stopped(beginning.end) {
+
+    // If no good request is left, the day may have ended, and the other measures judge that. But a
+    // total failure counts once it has partly recovered.
+    let began_at_night = time.start > usual.end + compared_s;
+    let has_partly_recovered = !good.has_stopped(time.start) && !good.has_stopped(time.end);
+    if began_at_night || (good.has_stopped(beginning.end) && !has_partly_recovered) {
         return false;
     }
 
@@ -145,7 +149,16 @@ fn is_partly_replaced(bad: &Series, good: &Series, time: &Range<u64>) -> bool {
     let is_high = |part| bad.rate(part) >= CHANGE * earlier_rate;
     let have_multiplied = bad.sum(time) >= ENOUGH && is_high(&beginning) && is_high(&latest);
 
-    have_multiplied && has_lasting_fall(good, good.rate(&before), time, compared_s)
+    let usual_rate = good.rate(&before);
+    have_multiplied
+        && has_lasting_fall(good, usual_rate, time, compared_s)
+        && !has_recovered(good, usual_rate, time, compared_s)
+}
+
+/// Whether `successes` were back at their `usual_rate` for `length_s` within `time`.
+fn has_recovered(successes: &Series, usual_rate: f64, time: &Range<u64>, length_s: u64) -> bool {
+    let mut starts = (time.start..time.end).step_by(length_s as usize);
+    starts.any(|start_s| successes.rate(&(start_s..start_s + length_s)) >= usual_rate)
 }
 
 /// Whether `successes` have been below their `usual_rate` throughout `time`, and at least [`SAMPLE`]

@@ -304,11 +304,32 @@ fn a_scanner_pages_nobody_when_traffic_falls_in_the_evening() {
 
 #[test]
 fn a_scanner_of_the_night_pages_nobody_when_the_first_customers_return() {
-    let shop = Shop::default()
-        .with(0..30, "shop", 100, &[Succeeded])
-        .with(31..100, "", 10, &[Result(KeyMissing)])
-        .with(90..100, "shop", 5, &[Succeeded]);
-    assert_ne!(shop.level(100), Some(Urgent));
+    for first_minute in [31, 75, 88] {
+        let shop = Shop::default()
+            .with(0..30, "shop", 100, &[Succeeded])
+            .with(first_minute..100, "", 10, &[Result(KeyMissing)])
+            .with(90..100, "shop", 5, &[Succeeded]);
+        assert_ne!(shop.level(100), Some(Urgent), "from minute {first_minute}");
+    }
+}
+
+#[test]
+fn our_errors_stay_urgent_if_only_half_of_the_successes_return() {
+    let shop = healthy_until(120)
+        .with(120..130, "", 10, &[Result(ClientUnknown)])
+        .with(130..140, "", 5, &[Result(ClientUnknown)])
+        .with(130..140, "shop", 5, &[Succeeded]);
+    assert_eq!(shop.level(140), Some(Urgent));
+}
+
+#[test]
+fn a_scanner_that_began_with_a_short_dip_of_successes_pages_nobody_in_the_evening() {
+    let shop = healthy_until(120)
+        .with(120..125, "shop", 7, &[Succeeded])
+        .with(125..180, "shop", 10, &[Succeeded])
+        .with(180..240, "shop", 3, &[Succeeded])
+        .with(120..240, "", 2, &[Result(KeyMissing)]);
+    assert_ne!(shop.level(240), Some(Urgent));
 }
 
 #[test]
