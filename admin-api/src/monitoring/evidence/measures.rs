@@ -18,6 +18,11 @@ const FALLEN_SHARE: f64 = 0.25;
 /// and a longer one reaches into another time of day.
 const COMPARED_S: u64 = 5 * MINUTE_S;
 
+/// Successes have recovered at this share of their usual rate, because chance moves that rate too.
+const RECOVERED_SHARE: f64 = 0.9;
+/// A recovery must last for this many compared times in a row. A burst of retries fills one or two.
+const RECOVERED_TIMES: usize = 3;
+
 /// The fewest bad requests for a finding. Fewer are an accident, or one customer's. It is below 20,
 /// to leave room for reports that are on their way.
 pub(crate) const ENOUGH: u64 = 12;
@@ -129,11 +134,17 @@ fn is_partly_replaced(bad: &Series, good: &Series, time: &Range<u64>) -> bool {
     let compared_s = (usual.end - usual.start).max(COMPARED_S);
     let beginning = time.start..time.end.min(time.start + compared_s);
 
-    // If no good request is left, the day may have ended, and the other measures judge that. But a
-    // total failure counts once it has partly recovered.
-    let began_at_night = time.start > usual.end + compared_s;
-    let has_partly_recovered = !good.has_stopped(time.start) && !good.has_stopped(time.end);
-    if began_at_night || (good.has_stopped(beginning.end) && !has_partly_recovered) {
+    // Bad requests that begin long after the last good one, as at night, have replaced nothing.
+    if time.start > usual.end + compared_s {
+        return false;
+    }
+
+    // If no good request was left, the day may have ended, and the other measures judge that. But
+    // they end with the next good request, so a total failure counts here once some have returned.
+    let began_as_total_failure =
+        !good.has_stopped(time.start) && CHANGE * bad.rate(&beginning) >= good.rate(&usual);
+    let have_some_returned = !good.has_stopped(time.end);
+    if good.has_stopped(beginning.end) && !(began_as_total_failure && have_some_returned) {
         return false;
     }
 
@@ -155,10 +166,15 @@ fn is_partly_replaced(bad: &Series, good: &Series, time: &Range<u64>) -> bool {
         && !has_recovered(good, usual_rate, time, compared_s)
 }
 
-/// Whether `successes` were back at their `usual_rate` for `length_s` within `time`.
+/// Whether `successes` were back near their `usual_rate` within `time`, for [`RECOVERED_TIMES`]
+/// times `length_s`.
 fn has_recovered(successes: &Series, usual_rate: f64, time: &Range<u64>, length_s: u64) -> bool {
-    let mut starts = (time.start..time.end).step_by(length_s as usize);
-    starts.any(|start_s| successes.rate(&(start_s..start_s + length_s)) >= usual_rate)
+    let starts = (time.start..time.end).step_by(length_s as usize);
+    let rates: Vec<f64> =
+        starts.map(|start_s| successes.rate(&(start_s..start_s + length_s))).collect();
+
+    let is_near_usual = |rate: &f64| *rate >= RECOVERED_SHARE * usual_rate;
+    rates.windows(RECOVERED_TIMES).any(|in_a_row| in_a_row.iter().all(is_near_usual))
 }
 
 /// Whether `successes` have been below their `usual_rate` throughout `time`, and at least [`SAMPLE`]

@@ -304,7 +304,7 @@ fn a_scanner_pages_nobody_when_traffic_falls_in_the_evening() {
 
 #[test]
 fn a_scanner_of_the_night_pages_nobody_when_the_first_customers_return() {
-    for first_minute in [31, 75, 88] {
+    for first_minute in [30, 31, 75, 88] {
         let shop = Shop::default()
             .with(0..30, "shop", 100, &[Succeeded])
             .with(first_minute..100, "", 10, &[Result(KeyMissing)])
@@ -323,13 +323,26 @@ fn our_errors_stay_urgent_if_only_half_of_the_successes_return() {
 }
 
 #[test]
+fn our_errors_stay_urgent_after_a_burst_of_successes() {
+    for burst in [150..151, 153..154, 154..156] {
+        let shop = healthy_until(120)
+            .with(120..200, "shop", 5, &[Succeeded])
+            .with(120..200, "", 5, &[Result(KeyMissing)])
+            .with(burst.clone(), "shop", 30, &[Succeeded]);
+        assert_eq!(shop.level(200), Some(Urgent), "{burst:?}");
+    }
+}
+
+#[test]
 fn a_scanner_that_began_with_a_short_dip_of_successes_pages_nobody_in_the_evening() {
-    let shop = healthy_until(120)
-        .with(120..125, "shop", 7, &[Succeeded])
-        .with(125..180, "shop", 10, &[Succeeded])
-        .with(180..240, "shop", 3, &[Succeeded])
-        .with(120..240, "", 2, &[Result(KeyMissing)]);
-    assert_ne!(shop.level(240), Some(Urgent));
+    for recovered in [9, 10] {
+        let shop = healthy_until(120)
+            .with(120..125, "shop", 7, &[Succeeded])
+            .with(125..180, "shop", recovered, &[Succeeded])
+            .with(180..240, "shop", 3, &[Succeeded])
+            .with(120..240, "", 2, &[Result(KeyMissing)]);
+        assert_ne!(shop.level(240), Some(Urgent), "{recovered} successes");
+    }
 }
 
 #[test]
@@ -338,6 +351,15 @@ fn our_errors_are_urgent_if_they_take_successes_away_after_a_restart() {
         let shop = healthy_until(30).with(back..36, "shop", 5, &[Succeeded]);
         let shop = shop.with(back..36, "", 5, &[Result(ClientUnknown)]);
         assert_eq!(shop.level(36), Some(Urgent), "back in minute {back}");
+    }
+}
+
+#[test]
+fn our_errors_are_a_note_if_they_begin_more_than_five_minutes_after_a_success() {
+    for (back, level) in [(35, Urgent), (36, Note)] {
+        let shop = healthy_until(30).with(back..60, "shop", 5, &[Succeeded]);
+        let shop = shop.with(back..60, "", 5, &[Result(ClientUnknown)]);
+        assert_eq!(shop.level(60), Some(level), "back in minute {back}");
     }
 }
 
