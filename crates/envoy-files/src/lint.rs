@@ -382,7 +382,8 @@ lints! {
             it. `latchkey envoy-config --into envoy.yaml` adds that listener.";
     DirectSkipsRoute = ("direct-skips-route", Error):
         "A direct attempt goes from the filter straight to the cluster. It ignores all other \
-         settings of the route."
+         settings of the route. A path such as `/help/../payments` is guarded too, so a client \
+         could also evade the changes of request headers on the route of `/help`."
         => "Execute through an internal listener that has your routes. `latchkey envoy-config \
             --into envoy.yaml` adds that listener.";
     LoginSkipsRoute = ("login-skips-route", Error):
@@ -710,7 +711,7 @@ lints! {
     ClientsLookInternal = ("clients-look-internal", Warning):
         "Envoy adds `x-envoy-internal: true` to direct attempts, and to the call that asks who a \
          client is. If your service trusts this header, it trusts clients from the internet."
-        => "Remove the header in the `http_filters` of your service's cluster, as \
+        => "Remove the header in the `http_filters` of each cluster that the finding names, as \
             `deploy/envoy.yaml` does.";
     HeaderLost = ("header-lost", Note):
         "Your service gets this header with unguarded requests, but not with guarded ones."

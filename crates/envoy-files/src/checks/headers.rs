@@ -5,7 +5,7 @@ use latchkey_core::config::{Execute, ExecuteTo, Rule};
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
-use crate::read::http_options;
+use crate::read::{Dots, Route, http_options};
 
 const MUTATIONS: &str = "mutations.request_mutations";
 
@@ -28,19 +28,21 @@ pub(crate) fn removes_internal_mark(cluster: &Node<'_>) -> bool {
 }
 
 /// Envoy adds `x-envoy-internal: true` to the filter's direct calls, and a service may trust that
-/// header. Reports each cluster of the rule's routes that does not remove it.
+/// header. Reports each cluster that a spelling of a guarded path can reach, and that keeps it.
 fn check_internal(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    report_marks(case, rule, removes_internal_mark, found);
+    let mut routes = case.routes(rule);
+    routes.extend(case.routes_of_other_spellings(rule, Dots::Pass));
+    report_marks(case, &routes, removes_internal_mark, found);
 }
 
-/// Reports each cluster of the rule's routes for which `removes_mark` is false.
+/// Reports each cluster of these `routes` for which `removes_mark` is false.
 pub(super) fn report_marks(
     case: &Case<'_>,
-    rule: &Rule,
+    routes: &[Route<'_>],
     removes_mark: fn(&Node<'_>) -> bool,
     found: &mut Findings,
 ) {
-    for name in case.routes(rule).iter().flat_map(|route| route.clusters()) {
+    for name in routes.iter().flat_map(Route::clusters) {
         let Some(cluster) = case.gateway.cluster(name) else { continue };
         if !removes_mark(cluster) {
             let what = format!("the cluster `{name}` does not remove x-envoy-internal");

@@ -7,8 +7,9 @@ use latchkey_core::request::headers::SENT_ONCE;
 use serde_json::Value;
 
 use super::{Case, Findings, Lint, executing};
+use crate::execution::{Side, levels};
 use crate::node::Node;
-use crate::read::{DRAW, Filter, Manager, Route, is_generated, may_use_http2};
+use crate::read::{DRAW, Dots, Filter, Manager, Route, is_generated, may_use_http2};
 
 /// Types of authentication and authorisation filters.
 const AUTHENTICATION: [&str; 6] =
@@ -129,6 +130,28 @@ fn check_direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             found.add(Lint::DirectSkipsRoute, case.place(skipped.path()), what, instead);
         }
     }
+
+    for skipped in skipped_by_other_spellings(case, rule) {
+        let what = format!(
+            "the rule `{}` skips these changes of headers if a client reaches this route with \
+             another spelling of a guarded path, such as one with `..`",
+            rule.name
+        );
+        found.add(Lint::DirectSkipsRoute, case.place(skipped.path()), what, instead);
+    }
+}
+
+/// The changes of request headers that a client could evade under a direct rule. The filter guards
+/// `/public/../v1/payments` too, and sends it to the cluster of `/public` with the client's headers.
+fn skipped_by_other_spellings<'a>(case: &Case<'a>, rule: &Rule) -> Vec<Node<'a>> {
+    let routes = case.routes_of_other_spellings(rule, Dots::Pass);
+    let mut lists = Vec::new();
+    for level in routes.iter().filter(|route| route.forwards()).flat_map(levels) {
+        lists.extend(level.get(Side::Request.to_remove()));
+        lists.extend(level.get(Side::Request.to_add()));
+    }
+    lists.retain(|list| !is_default(list.value()));
+    lists
 }
 
 /// The settings of a route that a direct execution skips.
@@ -187,6 +210,7 @@ fn is_like_direct<'a>(case: &Case<'a>, rule: &Rule, inner: &Manager<'a>) -> bool
         && inside.is_some_and(|name| !case.gateway.can_replace(name))
         && !inside.and_then(|name| case.gateway.cluster(name)).is_some_and(may_use_http2)
         && inside == only_cluster(&case.routes(rule))
+        && skipped_by_other_spellings(case, rule).is_empty()
 }
 
 /// The one cluster to which all `routes` forward, if a direct execution skips nothing on them.

@@ -4,6 +4,8 @@
 //! Envoy adds `x-envoy-internal` to a direct call, and a service may trust that header. So each
 //! cluster that the filter calls gets an upstream filter that removes the header.
 
+use latchkey_core::config::Rule;
+
 use super::reach::Reach;
 use super::scope::Scope;
 use crate::execution::{Side, first_effect, header_changes, levels};
@@ -55,11 +57,15 @@ const HARMLESS_POLICIES: [&str; 3] = ["LeastRequest", "Random", "RoundRobin"];
 
 /// Whether a direct call equals the client's request, on each route that the rule's requests can
 /// take (`reach`).
-pub(super) fn is_safe(scope: &Scope<'_>, reach: &Reach<'_>) -> bool {
+pub(super) fn is_safe(scope: &Scope<'_>, rule: &Rule, reach: &Reach<'_>) -> bool {
     let forwarding = || reach.all().filter(|route| route.forwards());
     let names: Vec<&str> = forwarding().flat_map(Route::clusters).collect();
     let clusters = || names.iter().map(|name| scope.gateway.cluster(name));
-    if clusters().flatten().any(balances_by_hash) {
+
+    // `/help/../payments` is guarded too, and its direct call skips the route of `/help`.
+    let mut others = scope.routes_of_other_spellings(rule);
+    others.retain(Route::forwards);
+    if clusters().flatten().any(balances_by_hash) || others.iter().any(changes_request_headers) {
         return false;
     }
 
@@ -77,7 +83,7 @@ pub(super) fn is_safe(scope: &Scope<'_>, reach: &Reach<'_>) -> bool {
         && scope.managers.iter().all(|manager| is_harmless_manager(scope, manager))
         && clusters().all(|cluster| cluster.is_some_and(|known| is_harmless_cluster(scope, known)))
         && !needs_internal_header(scope.gateway, &names)
-        && !skips_other_route(scope, reach, &names)
+        && others.iter().flat_map(Route::clusters).all(|other| names.contains(&other))
 }
 
 /// The filter's call has a hash of its own, which would send all requests to one host.
@@ -85,14 +91,8 @@ fn balances_by_hash(cluster: &Node<'_>) -> bool {
     matches!(cluster.text("lb_policy"), Some("RING_HASH" | "MAGLEV"))
 }
 
-/// Whether a guarded path with `..` in it can take a route that changes request headers, or that
-/// leads to none of the rule's `clusters`.
-fn skips_other_route(scope: &Scope<'_>, reach: &Reach<'_>, clusters: &[&str]) -> bool {
-    reach.others(scope).iter().filter(|route| route.forwards()).any(|route| {
-        let changes_headers = |level: &Node<'_>| !header_changes(level, Side::Request).is_empty();
-        let has_other_cluster = route.clusters().iter().any(|name| !clusters.contains(name));
-        has_other_cluster || levels(route).iter().any(changes_headers)
-    })
+fn changes_request_headers(route: &Route<'_>) -> bool {
+    levels(route).iter().any(|level| !header_changes(level, Side::Request).is_empty())
 }
 
 /// Whether one of the `clusters` may rely on `x-envoy-internal`.

@@ -23,7 +23,7 @@ pub(crate) use self::scope::{FilterRoutes, Scope};
 use crate::checks::Retries;
 use crate::execution::{Side, change_by_connection, condition_on_connection};
 use crate::node::Node;
-use crate::read::{Dots, Route, jwt};
+use crate::read::{Route, jwt};
 
 /// The value of a route's `timeout` that turns it off.
 const NO_TIMEOUT_MS: u64 = 0;
@@ -122,7 +122,7 @@ pub(crate) fn plan<'a>(
 
     let mode = if !attach_reasons.is_empty() {
         Mode::Attached
-    } else if wanted == Mode::Direct && !direct::is_safe(scope, &reach) {
+    } else if wanted == Mode::Direct && !direct::is_safe(scope, rule, &reach) {
         Mode::InternalListener
     } else {
         wanted
@@ -155,14 +155,12 @@ fn reader_of_connection<'a>(scope: &Scope<'a>, rule: &Rule, reach: &Reach<'a>) -
     }
 
     // A client could choose another spelling of the path, so that its own value of a header reaches
-    // the service. With `..`, a path can take any route with a prefix. Only the internal listener of
-    // `--into` refuses such a path.
+    // the service. That holds for a direct call too, which skips the route's change of the header.
+    // With `..`, a path can take any route with a prefix. Only the internal listener of `--into`
+    // refuses such a path.
     let mut others = reach.fallbacks.clone();
     if scope.control_plane.is_some() {
-        for manager in &scope.managers {
-            let routes = scope.gateway.routes_of_other_spellings(manager, rule, Dots::Pass);
-            others.extend(routes.into_iter().filter(|route| scope.runs_on(route)));
-        }
+        others.extend(scope.routes_of_other_spellings(rule));
     }
     others.iter().find_map(|route| reader(route, &[Side::Request]))
 }

@@ -15,9 +15,6 @@ pub(crate) struct Reach<'a> {
     /// For other spellings and methods. The filter guards `/V1/Payments` too, and Envoy may give it
     /// a later route.
     pub(crate) fallbacks: Vec<Route<'a>>,
-    /// The virtual hosts in which a request's path can choose the rule, each after its route
-    /// configuration.
-    hosts: Vec<(Node<'a>, Node<'a>)>,
 }
 
 impl<'a> Reach<'a> {
@@ -33,10 +30,9 @@ impl<'a> Reach<'a> {
             paths.any(|path| overlap(&route.node, &any_method, Some(path)) != Overlap::None)
         };
 
-        let hosts = hosts_of(scope, rule);
         let known: HashSet<_> = routes.iter().map(|route| route.node.id()).collect();
         let mut fallbacks = Vec::new();
-        for (config, host) in &hosts {
+        for (config, host) in &hosts_of(scope, rule) {
             for route in scope.gateway.routes_near(config, host, rule) {
                 let is_new = !known.contains(&route.node.id());
                 if is_new && is_matched_by_path(scope, &route) && overlaps(&route) {
@@ -44,18 +40,7 @@ impl<'a> Reach<'a> {
                 }
             }
         }
-        Self { routes, fallbacks, hosts }
-    }
-
-    /// The other routes of the same virtual hosts. `/public/../v1/payments` takes that of `/public`.
-    pub(super) fn others(&self, scope: &Scope<'_>) -> Vec<Route<'a>> {
-        let known: HashSet<_> = self.all().map(|route| route.node.id()).collect();
-        let reached: HashSet<_> = self.routes.iter().map(|route| route.host.id()).collect();
-
-        let hosts = self.hosts.iter().filter(|(_, host)| reached.contains(&host.id()));
-        let all = hosts.flat_map(|(config, host)| Route::all_of(config, host));
-        all.filter(|route| !known.contains(&route.node.id()) && is_matched_by_path(scope, route))
-            .collect()
+        Self { routes, fallbacks }
     }
 
     /// Its routes and its fallbacks.
@@ -64,7 +49,8 @@ impl<'a> Reach<'a> {
     }
 }
 
-/// See [`Reach::hosts`]. A rule without paths only gets the routes that name it.
+/// The virtual hosts in which a request's path can choose the rule, each after its route
+/// configuration. A rule without paths only gets the routes that name it.
 fn hosts_of<'a>(scope: &Scope<'a>, rule: &Rule) -> Vec<(Node<'a>, Node<'a>)> {
     if rule.matches.paths.is_empty() {
         return Vec::new();

@@ -3,7 +3,7 @@
 use latchkey_core::config::Rule;
 
 use crate::node::Node;
-use crate::read::{ControlPlane, Filter, Gateway, Manager, Route, Traffic};
+use crate::read::{ControlPlane, Dots, Filter, Gateway, Manager, Route, Traffic};
 
 /// Where a filter will run. All its connection managers get the same rules.
 pub(crate) struct Scope<'a> {
@@ -45,6 +45,17 @@ impl<'a> Scope<'a> {
     /// The routes of `manager` on which the filter sees the rule's requests.
     pub(super) fn routes_in(&self, manager: &Manager<'a>, rule: &Rule) -> Vec<Route<'a>> {
         let mut routes = self.gateway.routes(manager, Traffic::before(rule));
+        routes.retain(|route| self.runs_on(route));
+        routes
+    }
+
+    /// The routes that another spelling of the rule's paths can take, even one with `..` in it. For
+    /// example, `/public/../v1/payments` takes the route of `/public`.
+    pub(super) fn routes_of_other_spellings(&self, rule: &Rule) -> Vec<Route<'a>> {
+        let mut routes = Vec::new();
+        for manager in &self.managers {
+            routes.extend(self.gateway.routes_of_other_spellings(manager, rule, Dots::Pass));
+        }
         routes.retain(|route| self.runs_on(route));
         routes
     }

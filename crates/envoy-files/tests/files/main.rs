@@ -33,4 +33,5 @@ mod rerouting;
 mod retries;
 mod rules_file;
 mod shared_routes;
+mod spellings;
 mod translators;

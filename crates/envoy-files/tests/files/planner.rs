@@ -26,7 +26,7 @@ enum Part {
 type Change = fn(&mut Value);
 
 /// Settings that a direct call would skip.
-const AGAINST_DIRECT_CALLS: [(&str, Part, Change); 11] = [
+const AGAINST_DIRECT_CALLS: [(&str, Part, Change); 12] = [
     ("ring hash", Part::Cluster, |cluster| cluster["lb_policy"] = json!("RING_HASH")),
     ("maglev", Part::Cluster, |cluster| cluster["lb_policy"] = json!("MAGLEV")),
     ("maglev as a policy", Part::Cluster, |cluster| {
@@ -63,6 +63,16 @@ const AGAINST_DIRECT_CALLS: [(&str, Part, Change); 11] = [
         other["match"] = json!({ "prefix": "/help" });
         other["route"]["cluster"] = json!(SEARCH);
         routes.insert(0, other);
+    }),
+    ("a removed header for `/help/../payments` on another host", Part::Routes, |config| {
+        let mut host = config["virtual_hosts"][0].clone();
+        let mut route = host["routes"][0].clone();
+        route["match"] = json!({ "prefix": "/help" });
+        route["request_headers_to_remove"] = json!(["x-user"]);
+        host["name"] = json!("help");
+        host["domains"] = json!(["help.example"]);
+        host["routes"] = json!([route]);
+        config["virtual_hosts"].as_array_mut().unwrap().push(host);
     }),
     ("a rewrite for an overridden method on another host", Part::Routes, |config| {
         let mut host = config["virtual_hosts"][0].clone();
@@ -186,6 +196,22 @@ fn a_backend_with_tls_keeps_its_direct_calls() {
         cluster["transport_socket_matches"] = json!([{ "transport_socket": { "name": "tls" } }]);
     });
     assert!(!has_internal_listener(&first_stage("envoy-gateway", &dump, &Value::Null)));
+}
+
+#[test]
+fn istio_gets_the_internal_listener_if_a_path_with_dots_could_evade_a_removed_header() {
+    let mut dump = recorded("istio-gateway", "before");
+    let has_routes_of_istio = |value: &Value| {
+        value["virtual_hosts"][0]["routes"][0]["metadata"]["filter_metadata"]["istio"].is_object()
+    };
+    change_each(&mut dump, &has_routes_of_istio, |config| {
+        let routes = config["virtual_hosts"][0]["routes"].as_array_mut().unwrap();
+        let mut help = routes[0].clone();
+        help["match"] = json!({ "prefix": "/help" });
+        help["request_headers_to_remove"] = json!(["x-user"]);
+        routes.insert(0, help);
+    });
+    assert!(has_internal_listener(&first_stage("istio-gateway", &dump, &asks_for_direct())));
 }
 
 #[test]

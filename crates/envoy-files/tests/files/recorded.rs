@@ -129,6 +129,23 @@ fn a_rule_is_attached_if_a_path_with_dots_can_take_a_route_that_reads_the_connec
     }
 }
 
+#[test]
+fn istio_gets_no_direct_call_that_would_skip_the_header_of_such_a_route() {
+    let mut dump = serde_json::from_str(&read("istio-gateway", "before.json")).unwrap();
+    add_search_route(&mut dump, "prefix");
+    let with_execute = |execute: Value| {
+        let dump = document("dump.json", &dump.to_string());
+        print("istio-gateway", dump, Some(Stage::Prepare), &json!({ "execute": execute }))
+    };
+
+    let printed = with_execute(json!({ "direct": true }));
+    assert!(printed.stderr.contains("is attached, because"), "{}", printed.stderr);
+
+    let refused = with_execute(json!({ "mode": "detached", "direct": true }));
+    assert_eq!(refused.stdout, "");
+    assert!(refused.stderr.contains("inner-needs-first-listener"), "{}", refused.stderr);
+}
+
 /// Adds a virtual host with a route for `/search`, which sets a header from the connection.
 fn add_search_route(value: &mut Value, matcher: &str) {
     let first_route = &value["virtual_hosts"][0]["routes"][0];

@@ -32,7 +32,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         let removes_mark = |cluster: &Node<'_>| {
             removes_internal_mark(cluster) || own_upstream_filter(cluster).is_some()
         };
-        report_marks(case, rule, removes_mark, found);
+        report_marks(case, &case.routes(rule), removes_mark, found);
 
         for route in case.routes(rule).iter().filter(|route| route.forwards()) {
             check_headers(case, rule, route, found);

@@ -45,7 +45,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
                 let mut others = case.routes_of_other_spellings(rule, Dots::in_listener(manager));
                 others.retain(|route| !router_gets(SENT_ONCE, &rule.execute, manager, route));
                 for route in others.iter().filter(|route| route.forwards()) {
-                    check_route(case, &rule.execute, manager, route, found);
+                    check_retries_and_hedges(case, manager, route, found);
                 }
             }
         }
@@ -79,11 +79,7 @@ fn check_route(
     // `SENT_ONCE` is `x-envoy-max-retries: 0`, which turns retries and hedging off. Some hedging
     // ignores it, and only ends with `NO_PER_TRY_TIMEOUT`, which turns the per-try timeout off.
     if !router_gets(SENT_ONCE, execute, manager, route) {
-        check_retries_and_hedges(route, &place, found);
-        let cluster_place = |path: &str| case.gateway.place(path, None);
-        for options in cluster_options(case, route) {
-            check_retries(options.get("retry_policy"), &cluster_place, found);
-        }
+        check_retries_and_hedges(case, manager, route, found);
     } else if !router_gets(NO_PER_TRY_TIMEOUT, execute, manager, route) {
         check_unlimited_hedges(case, route, &place, found);
     }
@@ -222,15 +218,28 @@ fn added_retry_condition<'a>(route: &Route<'a>) -> Option<Node<'a>> {
         .map(|change| change.node)
 }
 
-fn check_retries_and_hedges(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
-    check_retries(route.inherited("retry_policy"), place, found);
+/// Checks a route on which the router does not get [`SENT_ONCE`].
+fn check_retries_and_hedges(
+    case: &Case<'_>,
+    manager: &Manager<'_>,
+    route: &Route<'_>,
+    found: &mut Findings,
+) {
+    let place = |path: &str| case.place_in(manager, path);
+
+    check_retries(route.inherited("retry_policy"), &place, found);
     if let Some(header) = added_retry_condition(route) {
         let what = "the route adds a header that makes Envoy retry";
-        found.add(Lint::RouteRetries, place(header.path()), what, SEPARATE_ROUTE_ADVICE);
+        found.add(Lint::RouteRetries, place(header.path()), what, ADD_HEADER_ADVICE);
     }
     if let Some(policy) = route.inherited("hedge_policy") {
         let what = "Envoy hedges guarded requests";
         found.add(Lint::RouteHedges, place(policy.path()), what, ADD_HEADER_ADVICE);
+    }
+
+    let cluster_place = |path: &str| case.gateway.place(path, None);
+    for options in cluster_options(case, route) {
+        check_retries(options.get("retry_policy"), &cluster_place, found);
     }
 }
 
