@@ -723,6 +723,7 @@ fn a_rule_for_issues_reads_nothing_about_payments_on_its_way_to_production() {
     let item_lines = checklist.lines().filter(|line| {
         ["ok ", "FAIL ", "UNKNOWN ", "question "].iter().any(|result| line.starts_with(result))
     });
+    assert!(checklist.contains("ok        retention         Keys are kept for"), "{checklist}");
     let items: Vec<_> = item_lines.filter_map(|line| line.split_whitespace().nth(1)).collect();
     assert!(items.contains(&"statuses") && items.contains(&"on-call"), "{checklist}");
     for item in items {

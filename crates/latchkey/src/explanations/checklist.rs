@@ -37,7 +37,10 @@ pub(crate) enum Item {
 
 /// An item's texts, in Markdown.
 struct Texts {
+    /// One sentence, which the checklist also prints for an item that passes.
     requirement: &'static str,
+    /// What only `latchkey explain` adds. It may be empty.
+    more: &'static str,
     remedy: Remedy,
 }
 
@@ -56,14 +59,23 @@ impl Item {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// What must hold, and what to do if it does not.
-    pub(crate) fn explained(self) -> (&'static str, String) {
-        let Texts { requirement, remedy } = self.texts();
-        let steps = match remedy {
+    /// What must hold, in one sentence.
+    pub(crate) const fn requirement(self) -> &'static str {
+        self.texts().requirement
+    }
+
+    /// What to do if the requirement does not hold.
+    pub(crate) fn remedy(self) -> String {
+        match self.texts().remedy {
             Remedy::Steps(steps) | Remedy::EditEnvoyFile(steps) => steps.to_owned(),
             Remedy::ChangeRules(change) => format!("{change}{APPLY_RULES}"),
-        };
-        (requirement, steps)
+        }
+    }
+
+    /// The requirement with its details, and the remedy.
+    pub(crate) fn explained(self) -> (String, String) {
+        let Texts { requirement, more, .. } = self.texts();
+        (format!("{requirement} {more}").trim_end().to_owned(), self.remedy())
     }
 
     /// Whether the remedy needs a file of Envoy's, which a control plane does not have.
@@ -75,37 +87,41 @@ impl Item {
         match self {
             Self::Routes => Texts {
                 requirement: "Envoy's routes reach each rule, and `latchkey check` finds no error.",
+                more: "",
                 remedy: Remedy::Steps(
                     "Run `latchkey check --envoy FILE` with any --against or --resources, and \
                      follow [its advice](envoy-files.md#check-a-configuration).",
                 ),
             },
             Self::Clients => Texts {
-                requirement: "Your authentication has verified each client's name. If that name \
-                              changes after a new sign-in, a retry runs again.",
+                requirement: "`latchkey check` finds no way to use another client's name.",
+                more: "Your authentication must verify each client's name. If that name changes \
+                       after a new sign-in, a retry runs again.",
                 remedy: Remedy::Steps(
                     "Run `latchkey check --envoy FILE` with any --against or --resources, and \
                      follow [its advice](identify.md).",
                 ),
             },
             Self::Orders => Texts {
-                requirement: "No rule takes a session for an order. A rule needs no order, but \
-                              each new key is then a new request.",
+                requirement: "No rule takes a session for an order.",
+                more: "A rule needs no order, but each new key is then a new request.",
                 remedy: Remedy::Steps(
                     "Run `latchkey check --envoy FILE` with any --against or --resources, and \
                      follow [its advice](shops.md#one-payment-per-order).",
                 ),
             },
             Self::Retention => Texts {
-                requirement: "Keys are kept for at least a day. An expired key runs again.",
+                requirement: "Keys are kept for at least a day.",
+                more: "An expired key runs again.",
                 remedy: Remedy::ChangeRules(
                     "In rules.json, give the rule `\"ttl_s\": SECONDS`: at least a day, and longer \
                      than your clients retry. Remove a lower held_ttl_s.",
                 ),
             },
             Self::Timeout => Texts {
-                requirement: "Under 5 % of the last hour's requests ended without a result, and \
-                              Envoy ends none before its rule's timeout.",
+                requirement: "Few of the last hour's requests ended without a result, and Envoy \
+                              ends none before its rule's timeout.",
+                more: "Few means at most two, or under 5 %.",
                 remedy: Remedy::ChangeRules(
                     "Send a request, and look for crashes in your service's log. If the service is \
                      only [slow](rules.md#timeouts), give the rule a higher `\"execute\": { \
@@ -113,7 +129,9 @@ impl Item {
                 ),
             },
             Self::UnknownOutcomes => Texts {
-                requirement: "A request whose outcome is unknown leaves a stuck key, and does not run again.",
+                requirement: "A request whose outcome is unknown leaves a stuck key, and does not \
+                              run again.",
+                more: "",
                 remedy: Remedy::ChangeRules(
                     "If the rule [asks](asking.md#2-test-your-answers), test a staging service: \
                      `latchkey ask-test --ask URL --pay URL --body JSON --webhook-secret-file \
@@ -124,7 +142,8 @@ impl Item {
             },
             Self::DurableStore => Texts {
                 requirement: "The keys are in Postgres or Redis, which writes each key to disk and \
-                              evicts none. No loss is open.",
+                              evicts none.",
+                more: "No loss is open.",
                 remedy: Remedy::Steps(
                     "[Use Postgres or Redis](stores.md): `latchkey init --store URL` says how to \
                      move your keys. Accept SQLite if you have only one machine. Know [what a \
@@ -132,8 +151,8 @@ impl Item {
                 ),
             },
             Self::StoreMustExist => Texts {
-                requirement: "No server starts on an empty store, or overlooks an old dump. \
-                              Retries of the missing keys would run again.",
+                requirement: "No server starts on an empty store, or overlooks an old dump.",
+                more: "Retries of the missing keys would run again.",
                 remedy: Remedy::Steps(
                     "Run `latchkey init --store URL` for each server. Give a further machine the \
                      first one's server.store before that. In server.toml, set `data_dir = \
@@ -143,8 +162,8 @@ impl Item {
                 ),
             },
             Self::TwoServers => Texts {
-                requirement: "Two servers run, and Envoy can use both. Without a server, new \
-                              requests get 503.",
+                requirement: "Two servers run, and Envoy can use both.",
+                more: "Without a server, new requests get 503.",
                 remedy: Remedy::EditEnvoyFile(
                     "[Start a second server](install.md#several-servers) from the first \
                      one's server.toml, server.env and server.store, and name both: `latchkey \
@@ -154,18 +173,18 @@ impl Item {
                 ),
             },
             Self::Room => Texts {
-                requirement: "A tenth of the store's disk or memory is free. Only you know whether \
-                              the rest is enough.",
+                requirement: "A tenth of the store's disk or memory is free.",
+                more: "Only you know whether the rest is enough.",
                 remedy: Remedy::Steps(
                     "[Give the store more room](performance.md#what-the-store-needs), and let your \
                      monitoring watch it.",
                 ),
             },
             Self::Backup => Texts {
-                requirement: "`latchkey store backup` has run in the last 26 hours. If you use \
-                              your store's own tools, accept this item. A container needs [a \
-                              volume for the file](backups.md). Without the secret in \
-                              latchkey.env, retries of restored keys get 503.",
+                requirement: "`latchkey store backup` has run in the last 26 hours.",
+                more: "If you use your store's own tools, accept this item. A container needs [a \
+                       volume for the file](backups.md). Without the secret in latchkey.env, \
+                       retries of restored keys get 503.",
                 remedy: Remedy::Steps(
                     "Run `latchkey store backup NEW_FILE` every night. Save latchkey.env too.",
                 ),
@@ -173,6 +192,7 @@ impl Item {
             Self::StateFailure => Texts {
                 requirement: "No rule has `on_state_failure: pass`, under which each retry runs \
                               again during an outage.",
+                more: "",
                 remedy: Remedy::ChangeRules(
                     "Unless a second attempt is harmless, give the rule `\"on_state_failure\": \
                      \"reject\"` in rules.json.",
@@ -180,8 +200,9 @@ impl Item {
             },
             Self::Access => Texts {
                 requirement: "Gateways need a token or a certificate, and use TLS between \
-                              machines. Whoever gets in can make a request run again. \
-                              [Security](security.md#before-production) has further steps.",
+                              machines.",
+                more: "Whoever gets in can make a request run again. \
+                       [Security](security.md#before-production) has further steps.",
                 remedy: Remedy::EditEnvoyFile(
                     "For a token, run `latchkey init --store URL`. For TLS, read \
                      [docs/install.md#tls](install.md#tls), set `tls_cert_file = \
@@ -192,8 +213,8 @@ impl Item {
                 ),
             },
             Self::Changes => Texts {
-                requirement: "The gateways run this configuration, and no other. With `--against`, \
-                              the change also keeps the stored keys.",
+                requirement: "The gateways run this configuration, and no other.",
+                more: "With `--against`, the change also keeps the stored keys.",
                 remedy: Remedy::Steps(
                     "[Compare a changed rule](changes.md) with the old one: `latchkey check \
                      --envoy FILE --against OLD`. Give each gateway the new file. Then drain and \
@@ -201,9 +222,10 @@ impl Item {
                 ),
             },
             Self::ClientKeys => Texts {
-                requirement: "Each rule has had a success in the last hour, and under 5 % of its \
-                              requests had an invalid or reused key, or lacked a required one. \
-                              Fewer than ten such requests never fail.",
+                requirement: "Each rule has had a success in the last hour, and few of its requests \
+                              had an invalid or reused key, or lacked a required one.",
+                more: "Few means at most two, or under 5 %. Below ten such requests, the item only \
+                       asks whether they were your tests.",
                 remedy: Remedy::Steps(
                     "`latchkey conflicts` names the clients that do not [keep their \
                      key](clients.md). Their requests count for an hour. Send a request through \
@@ -212,8 +234,9 @@ impl Item {
             },
             Self::Alerts => Texts {
                 requirement: "Somebody has collected the metrics in the last five minutes, or the \
-                              last notification has arrived. A stuck key that nobody decides \
-                              expires after 30 days, and its retry then runs.",
+                              last notification has arrived.",
+                more: "A stuck key that nobody decides expires after 30 days, and its retry then \
+                       runs.",
                 remedy: Remedy::Steps(
                     "Let Prometheus [scrape the servers and load the alerts](metrics.md). Or set \
                      [`notify_url = 'URL'`](status.md#notifications) in server.toml, restart the \
@@ -223,13 +246,15 @@ impl Item {
             },
             Self::OnCall => Texts {
                 requirement: "An operator can sign in, and decide a stuck key.",
+                more: "",
                 remedy: Remedy::Steps(
                     "Run `latchkey token create --role operator --name NAME` for whoever is on \
                      call. They must be able to search your service's records.",
                 ),
             },
             Self::Enforced => Texts {
-                requirement: "Each rule enforces. An observing rule stops nothing.",
+                requirement: "Each rule enforces.",
+                more: "An observing rule stops nothing.",
                 remedy: Remedy::ChangeRules(
                     "Read [`latchkey observations`](observe.md). In rules.json, change each mode \
                      to `\"mode\": \"enforce\"`.",
@@ -238,6 +263,7 @@ impl Item {
             Self::Statuses => Texts {
                 requirement: "Does each failure of your service have a 4xx or 5xx status, or does \
                               your rule list the failures that have a 2xx?",
+                more: "",
                 remedy: Remedy::ChangeRules(
                     "If a refusal has a 2xx status, [name it](keys.md#what-an-outcome-is) in your rule in \
                      rules.json: `\"outcomes\": { \"declined\": [{ \"status\": STATUS, \
@@ -246,10 +272,12 @@ impl Item {
             },
             Self::Proxies => Texts {
                 requirement: "Are you sure that no proxy behind the gateway repeats a POST?",
+                more: "",
                 remedy: Remedy::Steps("[Turn such retries off](services.md#behind-another-proxy)."),
             },
             Self::Drain => Texts {
                 requirement: "Do you drain Envoy before you stop it?",
+                more: "",
                 remedy: Remedy::Steps(
                     "Stop it with `latchkey drain --envoy URL --stop` \
                      ([docs/upgrading.md#the-drain](upgrading.md#the-drain)). Each request that \
@@ -258,6 +286,7 @@ impl Item {
             },
             Self::Restarts => Texts {
                 requirement: "Does your service finish its requests before it restarts?",
+                more: "",
                 remedy: Remedy::Steps(
                     "[Restart it gracefully](services.md#deploy-your-service). Otherwise each deploy leaves stuck \
                      keys.",
@@ -265,6 +294,7 @@ impl Item {
             },
             Self::Shedding => Texts {
                 requirement: "Do you accept that a 503 of your service blocks retries?",
+                more: "",
                 remedy: Remedy::ChangeRules(
                     "If your service itself answers 503 only before any work, give the rule \
                      `\"outcomes\": { \"not_done\": [503] }`, so that retries run. That is not \

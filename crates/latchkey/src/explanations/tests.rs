@@ -64,5 +64,5 @@ fn the_manual_has_the_errors() {
 
 #[test]
 fn the_checklist_and_the_rules_give_the_same_advice_on_503() {
-    assert!(Item::Shedding.explained().1.starts_with(latchkey_core::config::ADVICE_ON_503));
+    assert!(Item::Shedding.remedy().starts_with(latchkey_core::config::ADVICE_ON_503));
 }

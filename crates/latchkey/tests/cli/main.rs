@@ -213,6 +213,7 @@ fn a_held_key_is_released_and_the_audit_log_says_who_did_it_and_why() {
         released.err.contains("make sure that the service has not processed the request"),
         "{released:?}"
     );
+    assert!(!released.err.contains(&subject), "the key's old state is shown: {released:?}");
     assert!(world.run(&release).ok().out.starts_with("already_released: "));
 
     let log = world.run(&["audit", "--action", "release", "--wide"]).ok().out;

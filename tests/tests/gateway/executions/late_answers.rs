@@ -122,7 +122,7 @@ async fn an_operator_is_warned_of_the_open_call_and_its_success_stops_the_releas
         ensure!(code == Some(1) && output.contains("may still be working"), "{output}");
         let release = [&release[..], &["--despite", "still_working"]].concat();
         let (code, output) = run(act, &operator.token, &release)?;
-        ensure!(code == Some(0) && output.contains("listening until"), "{output}");
+        ensure!(code == Some(0) && output.contains("  still_working: "), "{output}");
         ensure!(output.contains("Warning, timed out (1)"), "{output}");
         ensure!(output.contains("If its late response comes before that retry"), "{output}");
 

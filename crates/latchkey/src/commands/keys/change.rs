@@ -2,8 +2,8 @@
 //! in the admin API. A *doubt* is the server's warning against a change, for example because the
 //! request may still be running.
 //!
-//! The keys are shown first, with what will happen. After you confirm, the server changes each of
-//! them if it is still as it was shown.
+//! The command reads the keys, and says what will happen to them. After you confirm, the server
+//! changes each key if it is still as it was read.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -87,7 +87,7 @@ impl Wanted {
         keys: &[KeySummary],
         change: &ChangeArguments,
     ) -> Result<(), Failure> {
-        if (change.yes && change.reason.is_some()) || keys.len() > CHECKED_MAX {
+        if change.asks_nothing() || keys.len() > CHECKED_MAX {
             return Ok(());
         }
 
@@ -173,8 +173,8 @@ impl Wanted {
     }
 }
 
-/// Shows the keys, asks for confirmation, and changes them. `preview_end` describes what a resolve
-/// records, and is empty for other actions.
+/// Previews the change, asks for confirmation, and changes the keys. `preview_end` describes what a
+/// resolve records, and is empty for other actions.
 pub(super) fn change_keys(
     which: &Which,
     change: &ChangeArguments,
@@ -209,7 +209,13 @@ pub(super) fn change_keys(
         return Err(Failure::Usage(why.to_owned()));
     }
 
-    print_aside(&describe(&client, &keys, now)?);
+    match keys.as_slice() {
+        // You have named this key, and decided. Its old state would only bury the result.
+        [key] if change.asks_nothing() && !is_selection => {
+            print_aside(&details::warnings(&find::detail(&client, &key.identity, None)?.body));
+        }
+        _ => print_aside(&describe(&client, &keys, now)?),
+    }
     if let Some(previewed) = &wanted.previewed {
         ensure_previewed(&keys, previewed)?;
     }

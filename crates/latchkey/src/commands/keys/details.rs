@@ -58,6 +58,11 @@ pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
     output
 }
 
+/// Only the details that speak against a change of the key.
+pub(super) fn warnings(detail: &KeyDetail) -> String {
+    earlier_attempt_warning(&detail.summary) + &doubts(detail)
+}
+
 fn tries(tries: &[OrderTry], tries_max: usize) -> String {
     let shown = orders::latest(tries, tries_max);
     let mut output =

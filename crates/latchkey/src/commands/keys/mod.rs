@@ -1,7 +1,7 @@
 //! `latchkey keys`, with one module for each subcommand. `keys settle` is in [`settlements`].
 //!
-//! Before a change, the command shows the key and what will happen to it. The server changes the
-//! key only if it is still as it was shown.
+//! Before a change, the command reads the key, and says what will happen to it. The server changes
+//! the key only if it is still as it was read.
 
 mod approve;
 mod ask;

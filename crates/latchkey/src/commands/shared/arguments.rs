@@ -107,3 +107,10 @@ pub struct ChangeArguments {
     #[command(flatten)]
     pub server: ServerArguments,
 }
+
+impl ChangeArguments {
+    /// Whether the change goes ahead without a question, so that nobody reads its preview first.
+    pub(crate) const fn asks_nothing(&self) -> bool {
+        self.yes && self.reason.is_some()
+    }
+}

@@ -150,8 +150,7 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
         Item::Shedding if facts.rules().is_ok_and(|mut all| all.all(rules::decides_503)) => Ok(()),
         Item::Statuses | Item::Proxies | Item::Drain | Item::Restarts | Item::Shedding => {
             // Only the user can know these. The question is the item's requirement.
-            let (requirement, _) = item.explained();
-            Err(ItemResult::Question.because(requirement))
+            Err(ItemResult::Question.because(item.requirement()))
         }
     };
 
@@ -169,13 +168,13 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
 
 impl Line {
     fn of(id: Item, judgement: Judgement, accepted: &[Item], envoy: &Path) -> Self {
-        let (requirement, usual_remedy) = id.explained();
         let Err(Flaw { result, what, remedy }) = judgement else {
-            return Self { id, result: ItemResult::Pass, what: plain(requirement), remedy: None };
+            let what = plain(id.requirement());
+            return Self { id, result: ItemResult::Pass, what, remedy: None };
         };
 
         let edits_envoy_file = remedy.is_none() && id.edits_envoy_file();
-        let mut remedy = plain(remedy.unwrap_or(&usual_remedy));
+        let mut remedy = plain(remedy.unwrap_or(&id.remedy()));
         if result == ItemResult::Unacceptable {
             remedy += " --accept does not cover this.";
         } else if accepted.contains(&id) {
@@ -192,20 +191,30 @@ impl Line {
     }
 }
 
+/// Whether an item that has passed says anything about these rules.
+#[expect(clippy::wildcard_enum_match_arm, reason = "most items apply to all rules")]
+fn applies(item: Item, facts: &Facts<'_>) -> bool {
+    let mut rules = facts.rules().into_iter().flatten();
+    match item {
+        Item::Orders => rules.any(|rule| rule.once_per.is_some() || rule.key.is_session),
+        Item::Retention | Item::UnknownOutcomes => rules.any(|rule| !rule.key.is_session),
+        // This question passes only if no rule raises it.
+        Item::Shedding => false,
+        _ => true,
+    }
+}
+
 fn report(lines: &[Line], facts: &Facts<'_>, open: usize) -> String {
     let mut report = note(facts).map(|note| format!("{note}\n\n")).unwrap_or_default();
-    let mut rules = facts.rules().into_iter().flatten();
-    let has_orders = rules.any(|rule| rule.once_per.is_some() || rule.key.is_session);
     for Line { id, result, what, remedy } in lines {
         let word = match result {
-            ItemResult::Pass if *id == Item::Orders && !has_orders => continue,
+            ItemResult::Pass if !applies(*id, facts) => continue,
             ItemResult::Pass => "ok",
             ItemResult::Unacceptable | ItemResult::Fail => "FAIL",
             ItemResult::Unknown => "UNKNOWN",
             ItemResult::Accepted => "accepted",
             ItemResult::Question => "question",
         };
-        let what = if *result == ItemResult::Pass { "" } else { what };
         report += &format!("{word:8}  {:16}  {}\n", id.id(), text::shown(what));
         let shows_remedy = *result != ItemResult::Question || *id == Item::Shedding;
         if shows_remedy && let Some(remedy) = remedy {
