@@ -86,8 +86,8 @@ impl Item {
     const fn texts(self) -> Texts {
         match self {
             Self::Routes => Texts {
-                requirement: "Envoy's routes reach each rule, and `latchkey check` finds no error.",
-                more: "",
+                requirement: "Envoy's routes reach each rule.",
+                more: "An error of `latchkey check` fails this item, unless it belongs to another.",
                 remedy: Remedy::Steps(
                     "Run `latchkey check --envoy FILE` with any --against or --resources, and \
                      follow [its advice](envoy-files.md#check-a-configuration).",
