@@ -4,6 +4,8 @@
 //! Envoy adds `x-envoy-internal` to a direct call, and a service may trust that header. So each
 //! cluster that the filter calls gets an upstream filter that removes the header.
 
+use std::collections::HashSet;
+
 use latchkey_core::config::Rule;
 
 use super::reach::Reach;
@@ -83,12 +85,27 @@ pub(super) fn is_safe(scope: &Scope<'_>, rule: &Rule, reach: &Reach<'_>) -> bool
         && scope.managers.iter().all(|manager| is_harmless_manager(scope, manager))
         && clusters().all(|cluster| cluster.is_some_and(|known| is_harmless_cluster(scope, known)))
         && !needs_internal_header(scope.gateway, &names)
-        && others.iter().flat_map(Route::clusters).all(|other| names.contains(&other))
+        && !has_neighbour_with_other_cluster(reach, &others, &names)
 }
 
 /// The filter's call has a hash of its own, which would send all requests to one host.
 fn balances_by_hash(cluster: &Node<'_>) -> bool {
     matches!(cluster.text("lb_policy"), Some("RING_HASH" | "MAGLEV"))
+}
+
+/// Whether one of the `others` shares a virtual host with the rule's routes, and leads to none of
+/// the rule's `clusters`. Its cluster would get `x-envoy-internal`.
+///
+/// Another virtual host may belong to another direct rule, whose clusters remove that header. So
+/// the check of the result judges those clusters.
+fn has_neighbour_with_other_cluster(
+    reach: &Reach<'_>,
+    others: &[Route<'_>],
+    clusters: &[&str],
+) -> bool {
+    let hosts: HashSet<_> = reach.routes.iter().map(|route| route.host.id()).collect();
+    let neighbours = others.iter().filter(|route| hosts.contains(&route.host.id()));
+    neighbours.flat_map(Route::clusters).any(|name| !clusters.contains(&name))
 }
 
 fn changes_request_headers(route: &Route<'_>) -> bool {

@@ -191,6 +191,20 @@ fn internal_clients_of_another_listener_keep_their_header() {
 }
 
 #[test]
+fn another_virtual_host_allows_direct_calls_but_its_cluster_is_reported() {
+    let mut old = envoy();
+    old.at("static_resources.clusters").as_array_mut().unwrap().push(json!({ "name": "help" }));
+    let route = json!({ "match": { "prefix": "/help" }, "route": { "cluster": "help" } });
+    let host = json!({ "name": "help", "domains": ["help.example"], "routes": [route] });
+    old.manager(0, "route_config.virtual_hosts").as_array_mut().unwrap().push(host);
+
+    let mut new =
+        Bootstrap(serde_json::from_str(&run(&old, &direct_rules()).unwrap().text).unwrap());
+    assert_eq!(rules(&mut new)["rules"][0]["execute"]["direct"], true);
+    assert_eq!(new.ids(), ["clients-look-internal"]);
+}
+
+#[test]
 fn a_backend_with_tls_keeps_its_direct_calls() {
     let dump = gateway_with(Part::Cluster, |cluster| {
         cluster["transport_socket_matches"] = json!([{ "transport_socket": { "name": "tls" } }]);
