@@ -93,11 +93,11 @@ fn balances_by_hash(cluster: &Node<'_>) -> bool {
     matches!(cluster.text("lb_policy"), Some("RING_HASH" | "MAGLEV"))
 }
 
-/// Whether one of the `others` shares a virtual host with the rule's routes, and leads to none of
-/// the rule's `clusters`. Its cluster would get `x-envoy-internal`.
+/// Whether one of the `others` shares a virtual host with the rule's routes, and leads to a
+/// cluster that is not among the rule's `clusters`. That cluster would get `x-envoy-internal`.
 ///
 /// Another virtual host may belong to another direct rule, whose clusters remove that header. So
-/// the check of the result judges those clusters.
+/// that host rules nothing out, and `latchkey check` reports each cluster that keeps the header.
 fn has_neighbour_with_other_cluster(
     reach: &Reach<'_>,
     others: &[Route<'_>],

@@ -51,7 +51,7 @@ impl<'a> Scope<'a> {
 
     /// The routes that another spelling of the rule's paths can take, even one with `..` in it. For
     /// example, `/public/../v1/payments` takes the route of `/public`.
-    pub(super) fn routes_of_other_spellings(&self, rule: &Rule) -> Vec<Route<'a>> {
+    pub(crate) fn routes_of_other_spellings(&self, rule: &Rule) -> Vec<Route<'a>> {
         let mut routes = Vec::new();
         for manager in &self.managers {
             routes.extend(self.gateway.routes_of_other_spellings(manager, rule, Dots::Pass));

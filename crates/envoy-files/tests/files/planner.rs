@@ -205,6 +205,27 @@ fn another_virtual_host_allows_direct_calls_but_its_cluster_is_reported() {
 }
 
 #[test]
+fn manifests_patch_the_cluster_that_a_path_with_dots_reaches_on_another_virtual_host() {
+    let patched_search = |dump: &Value| {
+        let printed = first_stage("envoy-gateway", dump, &asks_for_direct());
+        assert!(!has_internal_listener(&printed), "{}", printed.stderr);
+        printed.stdout.contains(SEARCH)
+    };
+    assert!(!patched_search(&gateway_with(Part::Routes, |_| {})));
+
+    assert!(patched_search(&gateway_with(Part::Routes, |config| {
+        let mut host = config["virtual_hosts"][0].clone();
+        let mut route = host["routes"][0].clone();
+        route["match"] = json!({ "prefix": "/help" });
+        route["route"]["cluster"] = json!(SEARCH);
+        host["name"] = json!("help");
+        host["domains"] = json!(["help.example"]);
+        host["routes"] = json!([route]);
+        config["virtual_hosts"].as_array_mut().unwrap().push(host);
+    })));
+}
+
+#[test]
 fn a_backend_with_tls_keeps_its_direct_calls() {
     let dump = gateway_with(Part::Cluster, |cluster| {
         cluster["transport_socket_matches"] = json!([{ "transport_socket": { "name": "tls" } }]);

@@ -87,7 +87,8 @@ impl Item {
         match self {
             Self::Routes => Texts {
                 requirement: "Envoy's routes reach each rule.",
-                more: "An error of `latchkey check` fails this item, unless it belongs to another.",
+                more: "An error of `latchkey check` fails this item, unless another item covers \
+                       that error.",
                 remedy: Remedy::Steps(
                     "Run `latchkey check --envoy FILE` with any --against or --resources, and \
                      follow [its advice](envoy-files.md#check-a-configuration).",

@@ -8,6 +8,7 @@ use latchkey_core::config::Rule;
 use crate::node::Node;
 use crate::planner::{Reach, Scope, can_patch};
 use crate::read::{NOT_INTERNAL, Route, http_options};
+use crate::rules::is_direct;
 use crate::write::site::{DirectCluster, Running};
 
 /// The clusters to patch for the direct calls of these rules. If one of them cannot be patched, the
@@ -23,6 +24,15 @@ pub(super) fn direct_clusters<'a>(
     let mut names = BTreeSet::new();
     for rule in rules {
         names.extend(Reach::of(scope, rule).all().flat_map(Route::clusters));
+
+        // `/help/../payments` is a direct call to the cluster of `/help`. If we cannot patch that
+        // cluster, the rule's own clusters still get their patches.
+        if is_direct(rule) {
+            let others = scope.routes_of_other_spellings(rule);
+            let clusters = others.iter().flat_map(Route::clusters);
+            names
+                .extend(clusters.filter(|name| scope.gateway.cluster(name).is_some_and(can_patch)));
+        }
     }
     let patched = scope
         .gateway
