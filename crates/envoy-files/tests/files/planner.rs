@@ -213,7 +213,7 @@ fn manifests_patch_the_cluster_that_a_path_with_dots_reaches_on_another_virtual_
     };
     assert!(!patched_search(&gateway_with(Part::Routes, |_| {})));
 
-    assert!(patched_search(&gateway_with(Part::Routes, |config| {
+    let mut dump = gateway_with(Part::Routes, |config| {
         let mut host = config["virtual_hosts"][0].clone();
         let mut route = host["routes"][0].clone();
         route["match"] = json!({ "prefix": "/help" });
@@ -222,7 +222,17 @@ fn manifests_patch_the_cluster_that_a_path_with_dots_reaches_on_another_virtual_
         host["domains"] = json!(["help.example"]);
         host["routes"] = json!([route]);
         config["virtual_hosts"].as_array_mut().unwrap().push(host);
-    })));
+    });
+    assert!(patched_search(&dump));
+
+    // The calls of the user's own filter may need the header.
+    change_each(&mut dump, &|value| value.get("rds").is_some(), |manager| {
+        let mut authorization = filter("authorization", "ext_authz.v3.ExtAuthz");
+        authorization["typed_config"]["http_service"] =
+            json!({ "server_uri": { "cluster": SEARCH } });
+        manager["http_filters"].as_array_mut().unwrap().insert(0, authorization);
+    });
+    assert!(!patched_search(&dump));
 }
 
 #[test]

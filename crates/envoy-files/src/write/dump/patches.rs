@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use latchkey_core::config::Rule;
 
 use crate::node::Node;
-use crate::planner::{Reach, Scope, can_patch};
+use crate::planner::{Reach, Scope, can_patch, needs_internal_header};
 use crate::read::{NOT_INTERNAL, Route, http_options};
 use crate::rules::is_direct;
 use crate::write::site::{DirectCluster, Running};
@@ -25,13 +25,15 @@ pub(super) fn direct_clusters<'a>(
     for rule in rules {
         names.extend(Reach::of(scope, rule).all().flat_map(Route::clusters));
 
-        // `/help/../payments` is a direct call to the cluster of `/help`. If we cannot patch that
+        // `/help/../payments` is a direct call to the cluster of `/help`. If we may not patch that
         // cluster, the rule's own clusters still get their patches.
         if is_direct(rule) {
-            let others = scope.routes_of_other_spellings(rule);
-            let clusters = others.iter().flat_map(Route::clusters);
-            names
-                .extend(clusters.filter(|name| scope.gateway.cluster(name).is_some_and(can_patch)));
+            for name in scope.routes_of_other_spellings(rule).iter().flat_map(Route::clusters) {
+                let is_patchable = scope.gateway.cluster(name).is_some_and(can_patch);
+                if is_patchable && !needs_internal_header(scope.gateway, &[name]) {
+                    names.insert(name);
+                }
+            }
         }
     }
     let patched = scope
