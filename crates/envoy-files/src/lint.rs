@@ -378,14 +378,14 @@ lints! {
     DirectSkipsFilters = ("direct-skips-filters", Error):
         "A direct attempt goes from the filter straight to the cluster. Filters after it do not \
          see guarded requests."
-        => "Put the other filter before Latchkey, or execute through an internal listener that has \
-            it. `latchkey envoy-config --into envoy.yaml` adds that listener.";
+        => "Put the other filter before Latchkey. If it cannot go there, execute through an \
+            internal listener that has it, or use attached mode.";
     DirectSkipsRoute = ("direct-skips-route", Error):
         "A direct attempt goes from the filter straight to the cluster. It ignores all other \
          settings of the route. A path such as `/help/../payments` is guarded too, so a client \
          could also evade the changes of request headers on the route of `/help`."
-        => "Execute through an internal listener that has your routes. `latchkey envoy-config \
-            --into envoy.yaml` adds that listener.";
+        => "Execute through [an internal listener](envoy-files.md#through-an-internal-listener) \
+            that has your routes.";
     LoginSkipsRoute = ("login-skips-route", Error):
         "The call that asks who a client is goes straight to the cluster, with the client's own \
          headers. If only the route keeps a caller from choosing a name, that caller can get \
@@ -410,8 +410,8 @@ lints! {
     ClusterSkipsFilters = ("cluster-skips-filters", Error):
         "A detached attempt goes through the internal listener. It skips filters that only the \
          outer listener has."
-        => "Put the other filter before Latchkey, or run `latchkey envoy-config --into envoy.yaml` \
-            to update the internal listener.";
+        => "Put the other filter before Latchkey. If it cannot go there, add it to the internal \
+            listener, or use attached mode.";
     CannotBeAdded = ("cannot-be-added", Error):
         "`latchkey envoy-config --into` cannot tell that Latchkey would guard the right requests \
          of the right clients in this file, so it changes nothing."
@@ -436,7 +436,7 @@ lints! {
         "The internal listener has a copy of your routes, which does not follow your edits. A route \
          that you delete or narrow still takes guarded requests, and this check cannot see that."
         => concat!("Run `latchkey envoy-config --into envoy.yaml --write`, which shares the routes. \
-         Then ", drain_and_restart!(), ".");
+         In a setup by hand, share them through a YAML alias. Then ", drain_and_restart!(), ".");
     FileOutdated = ("file-outdated", Note):
         "The file is safe as it is. But `--into` would now improve it, because you have changed \
          the file or upgraded Latchkey."
@@ -571,9 +571,9 @@ lints! {
         "A host that restarts gracefully refuses some HTTP/2 streams before it reads them. HAProxy \
          also refuses a stream after it has passed the request on. Only an internal listener can \
          tell the two apart. Without one, each refused stream leaves a stuck key."
-        => "Run `latchkey envoy-config --into envoy.yaml`, which adds that listener. Under Envoy \
-            Gateway or Istio, print and apply both stages again. For an attached or direct rule, \
-            let the cluster use HTTP/1.1.";
+        => "Execute through [an internal listener](envoy-files.md#through-an-internal-listener). \
+            Under Envoy Gateway or Istio, print and apply both stages again. If the rule has to \
+            stay attached or direct, let the cluster use HTTP/1.1.";
     InnerFilterRunsAgain = ("inner-filter-runs-again", Warning):
         "After a failed connection, Latchkey calls again, and each call passes the internal \
          listener's filters. It cannot see whether such a filter has already had an effect."
@@ -666,7 +666,8 @@ lints! {
             rule's hosts.";
     ClusterMissing = ("cluster-missing", Error):
         "The filter calls this cluster, but it does not exist."
-        => "Correct the name, or add the cluster with `latchkey envoy-config --into envoy.yaml`.";
+        => "Correct the name, or add the cluster with `latchkey envoy-config --into envoy.yaml`. In a \
+            setup by hand, copy it from `deploy/envoy.yaml` or `deploy/execute-listener.yaml`.";
     StateWithoutTls = ("state-without-tls", Warning):
         "Anyone on the network between Envoy and the server can read the token and your clients' \
          keys, and can let a retry run again."
@@ -704,7 +705,8 @@ lints! {
     InternalListenerMissing = ("internal-listener-missing", Error):
         "Attempts go to this internal listener, but it does not exist."
         => "Correct `server_listener_name` in the cluster, or add the listener with `latchkey \
-         envoy-config --into envoy.yaml`.";
+         envoy-config --into envoy.yaml`. In a setup by hand, start from \
+         `deploy/execute-listener.yaml`.";
     InternalListenersOff = ("internal-listeners-off", Error):
         "Without this extension Envoy cannot connect to its own internal listeners."
         => "Add `envoy.bootstrap.internal_listener` to `bootstrap_extensions`.";

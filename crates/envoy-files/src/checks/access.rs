@@ -6,8 +6,8 @@
 use latchkey_core::config::{ClientName, MissingClient, PathMatch, Rule};
 
 use super::identity::{NEVER_AUTHENTICATE, Proof, Uncovered, has_payload, jwt_required, uncovered};
-use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
+use crate::execution::filters::is_authentication;
 use crate::read::{Filter, RULE, Route};
 use crate::rules::{OWN_LOGINS, leaves_logins_to_service};
 

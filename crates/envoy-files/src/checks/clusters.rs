@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use super::by_hand::{Author, author};
 use super::{Case, Findings, Inner, Lint};
 use crate::endpoint::is_local;
 use crate::lint::RESTART;
@@ -201,7 +202,15 @@ fn check_routes_known(case: &Case<'_>, manager: &Manager<'_>, found: &mut Findin
 
 fn report_missing_cluster(case: &Case<'_>, field: &str, name: &str, found: &mut Findings) {
     let what = format!("{field}: the cluster `{name}` does not exist");
-    let instead = format!("add a cluster `{name}`, as `latchkey envoy-config` does");
+    let instead = match author(case) {
+        Author::Into | Author::Manifests => {
+            format!("add a cluster `{name}`, as `latchkey envoy-config` does")
+        }
+        Author::User => format!(
+            "add a cluster `{name}`. `deploy/envoy.yaml` has the server's cluster, and \
+             `deploy/execute-listener.yaml` that of an internal listener"
+        ),
+    };
     let clusters = case
         .gateway
         .bootstrap

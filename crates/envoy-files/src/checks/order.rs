@@ -6,14 +6,12 @@ use latchkey_core::config::{Execute, ExecuteTo, Rule};
 use latchkey_core::request::headers::SENT_ONCE;
 use serde_json::Value;
 
+use super::by_hand::{Author, WRITE_LISTENER, author};
 use super::{Case, Findings, Lint, executing};
+use crate::execution::filters::{is_authentication, needs_router};
 use crate::execution::{Side, levels};
 use crate::node::Node;
 use crate::read::{DRAW, Dots, Filter, Manager, Route, is_generated, may_use_http2};
-
-/// Types of authentication and authorisation filters.
-const AUTHENTICATION: [&str; 6] =
-    ["JwtAuthentication", "ExtAuthz", "OAuth2", "BasicAuth", "ApiKeyAuth", "RBAC"];
 
 /// The fields of a route's action that a direct call skips: all but the choice of a cluster. Retry
 /// policies are left out, because guarded requests use them in no mode.
@@ -48,6 +46,13 @@ const HEADERS: [&str; 4] = [
 
 const FIRST: &str = "put it before the Latchkey filter";
 
+/// The advice for a setting that only Envoy's own router can apply.
+pub(crate) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that \
+    Envoy's own router sends each request. A client that hangs up then leaves a stuck key";
+
+const GENERATE: &str = "run `latchkey envoy-config --into` with Envoy's file. It generates an \
+                        internal listener from your routes";
+
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         for filter in case.after(rule) {
@@ -76,29 +81,37 @@ fn is_cors(filter: &Filter<'_>) -> bool {
     filter.kind == "Cors"
 }
 
-pub(crate) fn is_authentication(filter: &Filter<'_>) -> bool {
-    AUTHENTICATION.contains(&filter.kind)
+/// What to do about a filter after Latchkey that guarded requests skip. One that works together with
+/// the router, or that makes gRPC, would not work before Latchkey either.
+fn advice_for_skipped(case: &Case<'_>, filter: &Filter<'_>) -> &'static str {
+    let must_stay = needs_router(case.guard.manager, filter).is_some() || filter.is_grpc_bridge();
+    if must_stay { ATTACHED } else { FIRST }
 }
 
 /// Reports what a direct call skips or breaks: later filters, the route's settings, and clusters
 /// that have no address of their own or that CDS can replace.
 fn check_direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    let instead = "run `latchkey envoy-config --into` with this file. It puts Latchkey after your \
-                   filters, and generates an internal listener from your routes";
     for filter in case.after(rule) {
         let what = format!("the rule `{}` skips `{}`", rule.name, filter.name());
+        let place = case.place(filter.node.path());
+        found.add(Lint::DirectSkipsFilters, place, what, advice_for_skipped(case, filter));
+    }
+
+    for filter in &case.guard.manager.upstream_filters {
+        let what = format!("the rule `{}` skips `{}`", rule.name, filter.name());
+        let instead = match author(case) {
+            Author::Into => GENERATE.to_owned(),
+            Author::Manifests => ATTACHED.to_owned(),
+            Author::User => format!("{WRITE_LISTENER}. Give its router this filter too"),
+        };
         found.add(Lint::DirectSkipsFilters, case.place(filter.node.path()), what, instead);
     }
 
-    let router = case.guard.after().last().and_then(Filter::config);
-    for filter in router.iter().flat_map(|router| router.items("upstream_http_filters")) {
-        if filter.typed_config_of("UpstreamCodec").is_none() {
-            let name = filter.text("name").unwrap_or_default();
-            let what = format!("the rule `{}` skips `{name}`", rule.name);
-            found.add(Lint::DirectSkipsFilters, case.place(filter.path()), what, instead);
-        }
-    }
-
+    // For manifests, the module `running` replaces the advice of the following findings.
+    let instead = match author(case) {
+        Author::Into | Author::Manifests => GENERATE,
+        Author::User => WRITE_LISTENER,
+    };
     for route in case.routes(rule) {
         let mut clusters =
             route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
@@ -118,8 +131,13 @@ fn check_direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
                 "the rule `{}` calls the cluster `{name}` directly, which comes from CDS",
                 rule.name
             );
-            let instead = "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`, and \
-                           run `latchkey envoy-config --into` with these rules";
+            let instead = match author(case) {
+                Author::Into | Author::Manifests => {
+                    "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`, and run \
+                     `latchkey envoy-config --into` with these rules"
+                }
+                Author::User => WRITE_LISTENER,
+            };
             let place = case.place(case.guard.filter().node.path());
             found.add(Lint::ClusterUpdateCuts, place, what, instead);
         }
@@ -258,7 +276,31 @@ fn check_through_listener(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             // Advise moving the filter, and not copying it. A copy in the internal listener would
             // lack the client's metadata, and change responses again.
             let place = case.place(filter.node.path());
-            found.add(Lint::ClusterSkipsFilters, place, what, FIRST);
+            found.add(Lint::ClusterSkipsFilters, place, what, advice_for_skipped(case, filter));
         }
+
+        check_upstream_filters(case, inner, found);
     }
+}
+
+/// Reports the first filter of the client's router that the router of the listener `inner` lacks, or
+/// has in another order.
+fn check_upstream_filters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
+    // Each search goes on after the last copy that was found.
+    let mut copies = inner.upstream_filters.iter();
+    let lacks_copy =
+        |filter: &&Filter<'_>| !copies.any(|copy| copy.node.value() == filter.node.value());
+    let Some(filter) = case.guard.manager.upstream_filters.iter().find(lacks_copy) else { return };
+
+    let what = format!(
+        "the router of the listener `{}` has no exact copy of `{}` in the same order",
+        inner.listener_name(),
+        filter.name()
+    );
+    let instead = match author(case) {
+        Author::Into => GENERATE,
+        Author::Manifests => ATTACHED,
+        Author::User => "the same `upstream_http_filters` in that router",
+    };
+    found.add(Lint::ClusterSkipsFilters, case.place(filter.node.path()), what, instead);
 }

@@ -6,6 +6,7 @@
 
 mod commands;
 mod fields;
+pub(crate) mod filters;
 mod headers;
 
 pub(crate) use commands::{Command, Source, commands, commands_within, replace_commands};

@@ -7,7 +7,8 @@ use super::edits::Edits;
 use super::listeners::{self, Selection};
 use super::manager::{self, Neighbours, Placed};
 use super::request::{IntoError, IntoRequest};
-use super::{clusters, limits, resources, rules};
+use super::{clusters, limits, resources};
+use crate::checks::execute_clusters;
 use crate::finding::{Finding, Findings};
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
@@ -96,7 +97,7 @@ fn edit_targets(
     edits: &mut Edits,
 ) -> Result<(Vec<Placed>, Vec<String>), InputError> {
     let untouched = selection.untouched.iter();
-    let kept: Vec<String> = untouched.flat_map(|guard| rules::execute_clusters(guard)).collect();
+    let kept: Vec<String> = untouched.flat_map(|guard| execute_clusters(guard)).collect();
     let has_several_chains = selection.targets.len() > 1;
 
     let mut placed = Vec::new();

@@ -12,10 +12,10 @@ use latchkey_core::config::Config;
 use serde_json::{Value, json};
 
 use super::edits::Edits;
-use super::filters;
 use super::request::IntoRequest;
 use super::target::Target;
 use crate::edit::Change;
+use crate::execution::filters;
 use crate::input::{Document, InputError};
 use crate::read::{Filter, Guard, Manager, ROUTE_REFRESHER};
 

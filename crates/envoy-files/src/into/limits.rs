@@ -5,13 +5,14 @@
 use latchkey_core::config::{Config, Execute, Rule};
 
 use super::edits::Edits;
+use super::rules;
 use super::target::Target;
-use super::{filters, rules};
 use crate::checks::{
     BUFFER, BUFFER_DEFAULT_BYTES, FRAMES, FRAMES_DEFAULT, MARGIN_MS, ROUTE_BUFFERS,
     STREAM_IDLE_DEFAULT_MS, missing_frames, route_buffer_bytes,
 };
 use crate::edit::Change;
+use crate::execution::filters;
 use crate::input::InputError;
 use crate::node::Node;
 use crate::planner::Reach;

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 
 use super::request::{IntoError, IntoRequest};
 use super::target::Target;
-use super::{filters, obstacles, rules};
+use super::{obstacles, rules};
 use crate::edit::Change;
+use crate::execution::filters;
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
@@ -264,7 +265,7 @@ fn candidates<'a>(
 fn is_reached(target: &Target<'_>) -> bool {
     let manager = target.manager;
     if target.scope().lacks_routes()
-        || filters::unsupported_routes(manager).is_some()
+        || manager.unsupported_routes().is_some()
         || filters::changes_paths(manager)
     {
         return true;

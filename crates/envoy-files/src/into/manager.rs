@@ -13,15 +13,16 @@ use super::edits::Edits;
 use super::inner::{self, InternalListener};
 use super::request::IntoRequest;
 use super::target::Target;
-use super::{clusters, cors, filter, filters, header, jwt, limits, obstacles, replies, rules};
-use crate::checks::Retries;
+use super::{clusters, cors, filter, header, jwt, limits, obstacles, replies, rules};
+use crate::checks::{Retries, own_cluster};
 use crate::edit::Change;
+use crate::execution::filters;
 use crate::finding::Findings;
 use crate::input::{Document, InputError};
 use crate::lint::Lint;
 use crate::planner::{AttachReason, Mode, Reach, RulePlan, Timeout};
 use crate::read::{Guard, has_tls};
-use crate::rules::{execute_cluster, fit_waits_to_timeouts};
+use crate::rules::fit_waits_to_timeouts;
 
 /// What a manager has to know about the file's other managers.
 pub(super) struct Neighbours<'a> {
@@ -64,7 +65,7 @@ pub(super) fn edit(
     }
     obstacles::report_widenings(target, request, edits);
 
-    if !request.attached && is_hand_written(target) {
+    if !request.attached && target.is_hand_written() {
         return edit_rules_only(target, changes, request, neighbours, edits);
     }
     if !obstacles::require_known_requests(target, &mut edits.refusals) {
@@ -317,30 +318,6 @@ fn keep_key_for_provider(
     None
 }
 
-/// Whether the user has built something around the filter that we would not.
-pub(super) fn is_hand_written(target: &Target<'_>) -> bool {
-    let Some(guard) = target.guard else { return own_cluster(target).is_some() };
-    let ours = target.manager.filters.iter().filter(|filter| filter.our_plugin().is_some());
-    let is_elsewhere = |cluster: String| target.gateway.cluster(&cluster).is_none();
-    own_cluster(target).is_some()
-        || ours.count() > 1
-        || guard.filter().kind != "Wasm"
-        || guard.filter().needs_route()
-        || filters::unsupported_routes(target.manager).is_some()
-        || (target.rds().is_some() && rules::execute_clusters(guard).into_iter().any(is_elsewhere))
-}
-
-/// The cluster through which the rules call the upstream, if the user wrote it, and not `--into`.
-fn own_cluster(target: &Target<'_>) -> Option<String> {
-    let requested = target.config.rules.iter().filter_map(execute_cluster);
-    let mut names: Vec<String> = requested.map(|(name, _)| name.to_owned()).collect();
-    names.extend(target.guard.into_iter().flat_map(rules::execute_clusters));
-    let is_own = |name: &String| {
-        target.gateway.cluster(name).is_some_and(|cluster| !inner::is_generated(cluster))
-    };
-    names.into_iter().find(is_own)
-}
-
 /// Changes only the filter's configuration. `latchkey check` then judges the rest.
 fn edit_rules_only(
     target: &Target<'_>,
@@ -351,7 +328,7 @@ fn edit_rules_only(
 ) -> Result<Option<Placed>, InputError> {
     let rules = target.config.rules.iter().enumerate();
     for (index, _) in rules.filter(|(_, rule)| rule.has_default_execute) {
-        if let Some(cluster) = own_cluster(target) {
+        if let Some(cluster) = own_cluster(target.gateway, target.guard, &target.config) {
             changes.push(Change::set(format!("rules[{index}].execute.cluster"), cluster));
         } else if request.rules.is_some()
             && !obstacles::require_known_requests(target, &mut edits.refusals)

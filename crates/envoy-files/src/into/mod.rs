@@ -8,7 +8,7 @@
 //!
 //! A module here imports only from earlier lines of this list:
 //!
-//! 1. `request`, `filters` and `edits`, then `target`: what is asked, the list of changes, and where.
+//! 1. `request` and `edits`, then `target`: what is asked, the list of changes, and where.
 //! 2. `rules/`, then `obstacles`, then `inner/` and `listeners`: the rules, the reasons to refuse, the
 //!    internal listener, and the listeners that get the filter.
 //! 3. `clusters`, `cors`, `filter`, `header`, `jwt`, `limits`, `replies` and `resources` each edit
@@ -22,7 +22,6 @@ mod cors;
 mod edits;
 mod file;
 mod filter;
-mod filters;
 mod findings;
 mod fit;
 mod header;

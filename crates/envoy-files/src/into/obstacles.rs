@@ -9,22 +9,18 @@ use latchkey_core::config::Rule;
 use serde_json::Value;
 
 use super::edits::Edits;
-use super::filters;
 use super::request::IntoRequest;
 use super::target::Target;
-use crate::checks::Widening;
+use crate::checks::{ATTACHED, Widening};
 use crate::execution::{
-    Command, Role, Side, Source, commands, commands_within, header_changes, levels, messages,
+    Command, Role, Side, Source, commands, commands_within, filters, header_changes, levels,
+    messages,
 };
 use crate::finding::Findings;
 use crate::lint::Lint;
 use crate::node::Node;
 use crate::planner::Reach;
 use crate::read::{RULE, Route, http_options};
-
-/// The advice for most obstacles.
-pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that \
-    Envoy's own router sends each request. A client that hangs up then leaves a stuck key";
 
 /// The advice for listeners that are not in the file.
 pub(super) const DYNAMIC: &str = "a copy of your listeners, named with `--resources`: see \
@@ -84,7 +80,7 @@ pub(super) fn require_known_requests(target: &Target<'_>, refusals: &mut Finding
 
 /// Whether the routes are a list, or come by RDS. If not, this adds to `refusals`.
 fn require_listed_routes(target: &Target<'_>, refusals: &mut Findings) -> bool {
-    if let Some(field) = filters::unsupported_routes(target.manager) {
+    if let Some(field) = target.manager.unsupported_routes() {
         let name = field.path().rsplit('.').next().unwrap_or_default();
         let what = format!("the routes come from `{name}`, and not from a list in this file");
         refusals.add(Lint::CannotBeAdded, target.place(field.path()), &what, LISTED_ROUTES);

@@ -5,6 +5,7 @@ use latchkey_core::config::{Config, Rule};
 use serde_json::Value;
 
 use super::request::IntoRequest;
+use crate::checks::is_hand_written;
 use crate::finding::Place;
 use crate::input::Document;
 use crate::node::Node;
@@ -64,6 +65,11 @@ impl<'a> Target<'a> {
     pub(super) fn discovered_in(&self) -> Option<&str> {
         let (list, _index) = self.manager.listener.path().rsplit_once('[')?;
         list.starts_with(FILES).then_some(list)
+    }
+
+    /// Whether the user has set Latchkey up here, so that `--into` changes only its rules.
+    pub(super) fn is_hand_written(&self) -> bool {
+        is_hand_written(self.gateway, self.guard, &self.config)
     }
 
     /// The manager's request for routes by RDS.

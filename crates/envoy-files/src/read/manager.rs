@@ -17,6 +17,8 @@ pub(crate) struct Manager<'a> {
     pub(crate) node: Node<'a>,
     /// Its filters. Some may run on some routes only.
     pub(crate) filters: Vec<Filter<'a>>,
+    /// The router's `upstream_http_filters`, without the codec that ends each such list.
+    pub(crate) upstream_filters: Vec<Filter<'a>>,
     /// The upgrades that have other filters than these.
     pub(crate) upgrades: Vec<Upgrade<'a>>,
     settings: Memo<NodeId, String>,
@@ -47,12 +49,25 @@ impl<'a> Manager<'a> {
         managers
     }
 
+    /// The field that gives the manager routes which an internal listener can neither copy nor share.
+    pub(crate) fn unsupported_routes(&self) -> Option<Node<'a>> {
+        let dynamic = ["scoped_routes", "route_config.vhds"];
+        let hosts = self.node.items("route_config.virtual_hosts");
+        let tree = || hosts.iter().find_map(|host| host.get("matcher"));
+        dynamic.iter().find_map(|field| self.node.at(field)).or_else(tree)
+    }
+
     fn new(listener: &Node<'a>, chain: &Node<'a>, node: Node<'a>, extensions: &[Node<'a>]) -> Self {
         let read_filters = |list: Vec<Node<'a>>| -> Vec<Filter<'a>> {
             list.into_iter().map(|filter| Filter::new(filter, extensions)).collect()
         };
 
         let filters = read_filters(node.items("http_filters"));
+        let router = filters.last().filter(|last| last.is_router()).and_then(Filter::config);
+        let upstream = router.map(|router| router.items("upstream_http_filters"));
+        let mut upstream_filters = read_filters(upstream.unwrap_or_default());
+        upstream_filters.retain(|filter| filter.kind != "UpstreamCodec");
+
         let upgrades = node
             .items("upgrade_configs")
             .into_iter()
@@ -64,6 +79,7 @@ impl<'a> Manager<'a> {
             chain: chain.clone(),
             node,
             filters,
+            upstream_filters,
             upgrades,
             settings: Memo::default(),
             scripts: Memo::default(),

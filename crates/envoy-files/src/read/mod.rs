@@ -170,14 +170,12 @@ impl<'a> Gateway<'a> {
 
     /// Latchkey filters among the upstream filters of routers and clusters.
     pub(crate) fn upstream_filters(&self) -> Vec<Filter<'a>> {
-        let filters = self.managers.iter().flat_map(|manager| &manager.filters);
-        let routers = filters.filter(|filter| filter.is_router()).filter_map(Filter::config);
-        let of_routers = routers.flat_map(|router| router.items("upstream_http_filters"));
+        let of_routers = self.managers.iter().flat_map(|manager| &manager.upstream_filters);
 
         let options = self.clusters.iter().filter_map(http_options);
         let of_clusters = options.flat_map(|options| options.items("http_filters"));
 
-        let all = of_routers.chain(of_clusters).map(|node| Filter::new(node, &[]));
+        let all = of_routers.cloned().chain(of_clusters.map(|node| Filter::new(node, &[])));
         all.filter(|filter| filter.our_plugin().is_some()).collect()
     }
 

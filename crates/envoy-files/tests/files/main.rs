@@ -3,6 +3,7 @@
 mod access;
 mod admin;
 mod bootstrap;
+mod by_hand;
 mod cases;
 mod changes;
 mod clients;

@@ -11,7 +11,8 @@ use latchkey_core::config::{Execute, Rule};
 use latchkey_core::http::classify::OUTCOME_HEADER;
 use latchkey_core::request::headers::NO_PER_TRY_TIMEOUT;
 
-use crate::checks::{Case, Findings, Lint, executing};
+use crate::checks::by_hand::{Author, author};
+use crate::checks::{ATTACHED, Case, Findings, Lint, executing};
 use crate::execution::{
     Command, Side, commands, commands_within, first_listener_conditions, formats, hashes_by_address,
 };
@@ -67,10 +68,16 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
                 check_per_try_timeouts(case, inner, &route, timeout_ms.into(), found);
             }
             for filter in inner.filters.iter().filter(|filter| filter.name() != RESTORE) {
-                check_filter_inputs(case, inner, filter, found);
+                if !filter.is_router() {
+                    check_filter_inputs(case, inner, filter, ONLY_FIRST, found);
+                }
                 check_filter_repeats(case, inner, rule, filter, found);
             }
             if seen_managers.insert(inner.node.id()) {
+                let instead = format!("this filter in the first listener's router, and {ATTACHED}");
+                for filter in &inner.upstream_filters {
+                    check_filter_inputs(case, inner, filter, &instead, found);
+                }
                 check_hedged_clusters(case, inner, found);
             }
         }
@@ -194,10 +201,11 @@ fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bo
 }
 
 /// Whether a filter of the listener may set this namespace of metadata, or this key of filter
-/// state.
+/// state. The order of filters is ignored, because a response passes them in reverse.
 fn sets(inner: &Manager<'_>, name: &str) -> bool {
-    let mut writers =
-        inner.filters.iter().filter(|filter| !filter.mutates_headers() && filter.name() != RESTORE);
+    let before_router = inner.filters.iter().filter(|filter| !filter.is_router());
+    let all = before_router.chain(&inner.upstream_filters);
+    let mut writers = all.filter(|filter| !filter.mutates_headers() && filter.name() != RESTORE);
     writers.any(|filter| filter.node.value().to_string().contains(name))
 }
 
@@ -275,7 +283,11 @@ fn check_hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findi
         for cluster in clusters.filter(has_retry_policy) {
             let what = "with this cluster's `retry_policy`, Envoy can try to hedge, which ends a \
                         slow request's call";
-            let instead = format!("run `latchkey envoy-config --into` again. Then {RESTART}");
+            let remedy = match author(case) {
+                Author::Into | Author::Manifests => "run `latchkey envoy-config --into` again",
+                Author::User => "remove this cluster's `retry_policy`",
+            };
+            let instead = format!("{remedy}. Then {RESTART}");
             found.add(Lint::RouteHedges, case.gateway.place(cluster.path(), None), what, instead);
         }
     }
@@ -286,6 +298,7 @@ fn check_filter_inputs(
     case: &Case<'_>,
     inner: &Manager<'_>,
     filter: &Filter<'_>,
+    instead: &str,
     found: &mut Findings,
 ) {
     let Some(needed) = missing_input(case, inner, filter) else { return };
@@ -296,7 +309,7 @@ fn check_filter_inputs(
         inner.listener_name()
     );
     let place = case.place_in(inner, filter.node.path());
-    found.add(Lint::InnerNeedsFirstListener, place, what, ONLY_FIRST);
+    found.add(Lint::InnerNeedsFirstListener, place, what, instead);
 }
 
 /// The command, field or function by which `filter` reads something that `inner` does not know.
@@ -311,10 +324,12 @@ fn missing_input<'a>(case: &Case<'_>, inner: &Manager<'_>, filter: &Filter<'a>) 
     }
 
     // Metadata is surely missing only if `inner` has no other filter that could write it.
-    let is_alone = inner
-        .filters
-        .iter()
-        .all(|other| other.mutates_headers() || other.is_router() || std::ptr::eq(other, filter));
+    let is_reader = |other: &Filter<'_>| std::ptr::eq(other, filter);
+    // An upstream filter can only provide it to a later upstream filter.
+    let earlier_upstream = inner.upstream_filters.iter().position(is_reader).unwrap_or(0);
+    let mut others = inner.filters.iter().chain(&inner.upstream_filters[..earlier_upstream]);
+    let is_alone =
+        others.all(|other| other.mutates_headers() || other.is_router() || is_reader(other));
     let metadata: &[&str] =
         if is_alone { &["dynamicMetadata():get", "metadata_context_namespaces"] } else { &[] };
 

@@ -10,6 +10,7 @@ use latchkey_core::config::{Host, PathMatch, Rule};
 use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
 use serde_json::{Value, json};
 
+use crate::checks::by_hand::{Author, author, is_unusual};
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::execution::{Edit, HeaderChange, Role, Side, header_changes, levels, messages};
 use crate::node::Node;
@@ -17,9 +18,6 @@ use crate::read::{
     EXECUTE_CLUSTER, Filter, Manager, Overlap, Route, Traffic, is_generated, overlap,
 };
 use crate::rules::execute_cluster;
-
-const GENERATE: &str = "Or remove the internal listener and its cluster, and let `latchkey \
-                        envoy-config --into` generate them";
 
 /// Something that a route does to a request.
 struct Effect<'a> {
@@ -44,6 +42,17 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
+/// `advice`, with the choice to generate the internal listener if `--into` would do that.
+fn or_generate(case: &Case<'_>, advice: &str) -> String {
+    if is_unusual(case.gateway, case.guard) {
+        return advice.to_owned();
+    }
+    format!(
+        "{advice}. Or remove the internal listener and its cluster, and let `latchkey envoy-config \
+         --into` generate them"
+    )
+}
+
 fn check_listener<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut Findings) {
     let is_of_manifests = inner.restores_context();
     if is_of_manifests && case.gateway.is_dump && !is_generated(&inner.listener) {
@@ -54,7 +63,16 @@ fn check_listener<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: 
     }
     if is_generated(&inner.listener) && !inner.restores_context() {
         let what = format!("the listener `{}` has a copy of your routes", inner.listener_name());
-        let instead = "run `latchkey envoy-config --into` with this file again";
+        let instead = match author(case) {
+            Author::Into | Author::Manifests => {
+                "run `latchkey envoy-config --into` with this file again"
+            }
+            Author::User => {
+                "share your routes through a YAML alias, and remove `generated` from this \
+                 listener's metadata. You have set up Latchkey by hand, so `envoy-config` no longer \
+                 updates the listener"
+            }
+        };
         found.add(Lint::RoutesCopied, case.place_in(inner, inner.listener.path()), what, instead);
     }
 
@@ -65,7 +83,7 @@ fn check_listener<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: 
                 let listener = inner.listener_name();
                 let what =
                     format!("this route answers by itself, but `{listener}` sends its requests on");
-                let instead = format!("a copy of this route there. {GENERATE}");
+                let instead = or_generate(case, "a copy of this route there");
                 found.add(Lint::InnerRouteDiffers, case.place(route.node.path()), what, instead);
             }
             continue;
@@ -81,7 +99,7 @@ fn check_listener<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: 
 
         let what =
             format!("the listener `{}` has no route for these requests", inner.listener_name());
-        let instead = format!("a copy of this route there. {GENERATE}");
+        let instead = or_generate(case, "a copy of this route there");
         found.add(Lint::InnerRouteDiffers, case.place(route.node.path()), what, instead);
     }
 }
@@ -240,7 +258,7 @@ fn compare_requests(
             "the route of the listener `{listener}` does not do the same with `{}`",
             effect.name
         );
-        let instead = format!("the same setting there. {GENERATE}");
+        let instead = or_generate(case, "the same setting there");
         found.add(Lint::InnerRouteDiffers, case.place(effect.node.path()), what, instead);
     }
 
@@ -344,9 +362,9 @@ fn compare_responses(
         } else if change.edit != Edit::Append && inside.is_empty() && !is_mutated(case, inner, name)
         {
             let what = format!("guarded responses keep the `{name}` of the service");
-            let instead = format!(
-                "`response_headers_to_remove: [{name}]` in the listener `{listener}`. {GENERATE}"
-            );
+            let removal =
+                format!("`response_headers_to_remove: [{name}]` in the listener `{listener}`");
+            let instead = or_generate(case, &removal);
             found.add(Lint::InnerRouteDiffers, case.place(change.node.path()), what, instead);
         }
     }

@@ -8,8 +8,10 @@
 use latchkey_core::config::{Execute, RuleMode};
 use latchkey_core::http::classify::RECEIVED_HEADER;
 
+use crate::checks::by_hand::{Author, WRITE_LISTENER, author};
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::read::{Inner, may_use_http2};
+use crate::rules::is_direct;
 
 const MARKER: (&str, &str) = (RECEIVED_HEADER, "%UPSTREAM_WIRE_BYTES_RECEIVED%");
 
@@ -24,11 +26,19 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             routes = case.routes(rule);
         }
 
-        let instead = if rule.execute == Execute::Attached {
-            "HTTP/1.1 for this cluster, or a rule that is not attached"
-        } else {
-            "run `latchkey envoy-config --into` without `direct` in the rule, or print and apply \
-             the manifests again"
+        let instead = match author(case) {
+            _ if rule.execute == Execute::Attached => {
+                "HTTP/1.1 for this cluster, or a rule that is not attached"
+            }
+            Author::Into | Author::Manifests => {
+                "run `latchkey envoy-config --into` without `direct` in the rule, or print and apply \
+                 the manifests again"
+            }
+            Author::User if is_direct(rule) => WRITE_LISTENER,
+            Author::User => {
+                "set `x-latchkey-received` in the `response_mutations` of your internal listener, \
+                 as `deploy/execute-listener.yaml` does"
+            }
         };
         for cluster in routes.iter().flat_map(|route| case.gateway.clusters_of(route)) {
             let name = cluster.text("name").unwrap_or_default();

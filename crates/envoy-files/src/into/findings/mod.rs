@@ -16,8 +16,9 @@ use super::fit::{Wanted, fit};
 use super::obstacles::Obstacle;
 use super::request::{IntoError, IntoRequest};
 use super::target::Target;
-use super::{file, filters, inner, manager, obstacles};
-use crate::execution::first_listener_conditions;
+use super::{file, inner, obstacles};
+use crate::checks::ATTACHED;
+use crate::execution::{filters, first_listener_conditions};
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
@@ -155,7 +156,7 @@ fn check_existing(target: &Target<'_>, refusals: &mut Findings) {
     check_certificates(target, refusals);
 
     // `--into` generates nothing for a setup by hand, or without a bootstrap.
-    if manager::is_hand_written(target) || target.gateway.bootstrap.is_none() {
+    if target.is_hand_written() || target.gateway.bootstrap.is_none() {
         return;
     }
 
@@ -219,7 +220,7 @@ fn check_certificates(target: &Target<'_>, refusals: &mut Findings) {
     let instead = format!(
         "{}. `latchkey envoy-config` chooses that mode if you run it again. If no route will ever \
          read a certificate, write `\"mode\": \"detached\"`",
-        obstacles::ATTACHED
+        ATTACHED
     );
     let place = target.place(&target.manager.chain.path_of("transport_socket"));
     refusals.add(Lint::ExecutionDiffers, place, &what, &instead);

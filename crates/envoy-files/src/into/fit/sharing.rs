@@ -1,8 +1,8 @@
 //! `envoy-config --into`: gives each generated internal listener the final routes of its client's
 //! listener. The other edits come first, because they also change those routes.
 
+use crate::checks::execute_clusters;
 use crate::input::InputError;
-use crate::into::rules::execute_clusters;
 use crate::node::Node;
 use crate::read::{Gateway, Guard, Inner};
 use crate::source::Source;

@@ -3,7 +3,7 @@
 use latchkey_core::hex;
 use sha2::{Digest as _, Sha256};
 
-use crate::into::rules;
+use crate::checks::execute_clusters;
 use crate::into::target::Target;
 use crate::node::Node;
 use crate::read::{EXECUTE_CLUSTER, Manager, is_generated};
@@ -21,7 +21,7 @@ pub(in crate::into) fn name(target: &Target<'_>, used: &[&str]) -> String {
     }
 
     let gateway = target.gateway;
-    let mut own = target.guard.into_iter().flat_map(rules::execute_clusters);
+    let mut own = target.guard.into_iter().flat_map(execute_clusters);
     if let Some(name) = own.find(|name| {
         !used.contains(&name.as_str()) && gateway.cluster(name).is_some_and(is_generated)
     }) {

@@ -17,7 +17,6 @@ use crate::coverage::path_text;
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
 use crate::read::{Guard, TOKEN};
-use crate::rules::execute_cluster;
 use crate::rules::flags::OrderFlags;
 
 /// The fields of `match` that `paths` replaces.
@@ -225,13 +224,6 @@ pub(super) fn in_mode(written: &Value, mode: &str) -> Vec<Change> {
         }
     }
     changes
-}
-
-/// The clusters of the internal listeners through which this filter calls upstreams.
-pub(super) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
-    let config = guard.config();
-    let rules = config.iter().flat_map(|config| &config.rules);
-    rules.filter_map(execute_cluster).map(|(cluster, _)| cluster.to_owned()).collect()
 }
 
 /// A reason for each rule whose paths share their orders. `--path` never adds a second rule, so a

@@ -1,9 +1,11 @@
-//! `envoy-config --into`: judges from their configuration what the user's HTTP filters may change
-//! in a request.
+//! Judges from their configuration what the user's HTTP filters may change in a request, and
+//! whether they still work when Latchkey sends the request itself.
 
-use crate::checks::is_authentication;
-use crate::node::Node;
 use crate::read::{Filter, Manager};
+
+/// Types of authentication and authorisation filters.
+const AUTHENTICATION: [&str; 6] =
+    ["JwtAuthentication", "ExtAuthz", "OAuth2", "BasicAuth", "ApiKeyAuth", "RBAC"];
 
 /// Types of filters that change no header that a route could match, and leave nothing for the
 /// router.
@@ -63,8 +65,12 @@ fn package<'a>(filter: &Filter<'a>) -> &'a str {
 }
 
 /// The user's own filters.
-pub(super) fn of_user<'a>(manager: &'a Manager<'a>) -> impl Iterator<Item = &'a Filter<'a>> {
+pub(crate) fn of_user<'a>(manager: &'a Manager<'a>) -> impl Iterator<Item = &'a Filter<'a>> {
     manager.filters.iter().filter(|filter| filter.is_from_user())
+}
+
+pub(crate) fn is_authentication(filter: &Filter<'_>) -> bool {
+    AUTHENTICATION.contains(&filter.kind)
 }
 
 fn is_passive(filter: &Filter<'_>) -> bool {
@@ -76,7 +82,7 @@ fn is_declarative(filter: &Filter<'_>) -> bool {
 }
 
 /// Whether this module knows a filter's type.
-pub(super) fn is_known(filter: &Filter<'_>) -> bool {
+pub(crate) fn is_known(filter: &Filter<'_>) -> bool {
     is_passive(filter)
         || is_declarative(filter)
         || PROGRAMS.contains(&filter.kind)
@@ -85,7 +91,7 @@ pub(super) fn is_known(filter: &Filter<'_>) -> bool {
 
 /// Whether a filter may make Envoy forget the route that it has chosen. Lua does so with every
 /// change of a header.
-pub(super) fn may_discard_route(manager: &Manager<'_>, filter: &Filter<'_>) -> bool {
+pub(crate) fn may_discard_route(manager: &Manager<'_>, filter: &Filter<'_>) -> bool {
     let settings = manager.settings(filter).replace('_', "").to_ascii_lowercase();
     let only_if_configured =
         is_passive(filter) || is_declarative(filter) || filter.kind == "ExtAuthz";
@@ -94,7 +100,7 @@ pub(super) fn may_discard_route(manager: &Manager<'_>, filter: &Filter<'_>) -> b
 
 /// Why the filter only works if its own listener's router sends the request, as the end of a
 /// sentence. `None` if it also works when Latchkey sends the request itself.
-pub(super) fn needs_router(manager: &Manager<'_>, filter: &Filter<'_>) -> Option<&'static str> {
+pub(crate) fn needs_router(manager: &Manager<'_>, filter: &Filter<'_>) -> Option<&'static str> {
     if let Some((_, what)) = WITH_ROUTER.iter().find(|(name, _)| *name == package(filter)) {
         return Some(what);
     }
@@ -115,7 +121,7 @@ fn translates(filter: &Filter<'_>) -> bool {
 ///
 /// A bridge to gRPC does not count if authentication follows it, because Latchkey has to come after
 /// authentication.
-pub(super) fn first_translator(manager: &Manager<'_>) -> Option<usize> {
+pub(crate) fn first_translator(manager: &Manager<'_>) -> Option<usize> {
     let all = &manager.filters;
     let follows_authentication = |index: usize| !all[index..].iter().any(is_authentication);
     (0..all.len()).find(|index| {
@@ -124,14 +130,6 @@ pub(super) fn first_translator(manager: &Manager<'_>) -> Option<usize> {
 }
 
 /// Whether the routes see other paths than clients send.
-pub(super) fn changes_paths(manager: &Manager<'_>) -> bool {
+pub(crate) fn changes_paths(manager: &Manager<'_>) -> bool {
     manager.filters.iter().any(|filter| manager.changes_path(filter))
-}
-
-/// The field that gives a manager routes which an internal listener can neither copy nor share.
-pub(super) fn unsupported_routes<'a>(manager: &Manager<'a>) -> Option<Node<'a>> {
-    let dynamic = ["scoped_routes", "route_config.vhds"];
-    let hosts = manager.node.items("route_config.virtual_hosts");
-    let tree = || hosts.iter().find_map(|host| host.get("matcher"));
-    dynamic.iter().find_map(|field| manager.node.at(field)).or_else(tree)
 }

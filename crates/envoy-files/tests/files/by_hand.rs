@@ -1,0 +1,219 @@
+//! Advice about an internal listener works, whether `--into` generates that listener or not.
+
+use latchkey_envoy_files::IntoRequest;
+use serde_json::{Value, json};
+
+use crate::bootstrap::{Bootstrap, filter, http_options, remove, transcoder};
+use crate::into::{fitted, run};
+
+const EXAMPLE: &str = "deploy/execute-listener.yaml";
+
+/// The advice of the finding `id`.
+fn advice(file: &Bootstrap, id: &str) -> String {
+    let findings = file.findings();
+    let finding = findings.all().iter().find(|finding| finding.lint.id() == id);
+    finding.unwrap_or_else(|| panic!("{:?}", file.ids())).instead.clone()
+}
+
+/// Turns the filter off, except on the route. `--into` leaves such a listener alone.
+fn enable_by_route(file: &mut Bootstrap) {
+    let ours = file.filters(0).iter_mut().find(|filter| filter["name"] == "latchkey");
+    ours.unwrap()["disabled"] = json!(true);
+    let kind = "type.googleapis.com/envoy.config.route.v3.FilterConfig";
+    *file.route(0, "typed_per_filter_config.latchkey") = json!({ "@type": kind, "config": {} });
+}
+
+/// Adds the listener of our example with the route's settings, and lets the rule call it.
+fn write_listener(file: &mut Bootstrap) {
+    let mut example = Bootstrap::new();
+    *example.route(1, "route") = file.route(0, "route").clone();
+    *example.listener(0) = file.listener(0).clone();
+    *example.at("static_resources.clusters.0") = file.at("static_resources.clusters.0").clone();
+    example.rule(|rule| {
+        remove(&mut rule["execute"], "direct");
+        rule["execute"]["cluster"] = json!("latchkey_execute");
+    });
+    *file = example;
+}
+
+fn rewrite(file: &mut Bootstrap) {
+    *file.route(0, "route.prefix_rewrite") = json!("/v2/");
+}
+
+fn use_http2(file: &mut Bootstrap) {
+    http_options(file, 0)["explicit_http_config"] = json!({ "http2_protocol_options": {} });
+}
+
+/// A filter that sets a header to `value`.
+fn setting(value: &str) -> Value {
+    let mut mutation = filter("set", "header_mutation.v3.HeaderMutation");
+    let header = json!({ "key": "x-origin", "value": value });
+    mutation["typed_config"]["mutations"] =
+        json!({ "request_mutations": [{ "append": { "header": header } }] });
+    mutation
+}
+
+/// A Lua filter that runs this line for each request.
+fn script(line: &str) -> Value {
+    let mut script = filter("script", "lua.v3.Lua");
+    let code = format!("function envoy_on_request(request) {line} end");
+    script["typed_config"]["default_source_code"] = json!({ "inline_string": code });
+    script
+}
+
+/// Gives the listener's router these upstream filters.
+fn set_upstream(file: &mut Bootstrap, listener: usize, filters: &[Value]) {
+    let codec = filter("codec", "upstream_codec.v3.UpstreamCodec");
+    let router = file.filters(listener).last_mut().unwrap();
+    router["typed_config"]["upstream_http_filters"] =
+        filters.iter().cloned().chain([codec]).collect();
+}
+
+#[test]
+fn a_setup_by_hand_is_told_to_write_the_listener_that_others_get_generated() {
+    let faults: [(_, fn(&mut Bootstrap)); 2] =
+        [("direct-skips-route", rewrite), ("refused-stream-unknown", use_http2)];
+    for (id, fault) in faults {
+        let mut file = Bootstrap::plain();
+        fault(&mut file);
+        assert!(advice(&file, id).starts_with("run `latchkey envoy-config --into`"), "{id}");
+        assert!(!fitted(&file, &IntoRequest::default()).ids().contains(&id));
+
+        enable_by_route(&mut file);
+        let after_into = run(&file, &IntoRequest::default());
+        assert!(!after_into.is_ok_and(|new| new.text.contains("internal_listener")), "{id}");
+        assert!(advice(&file, id).contains(EXAMPLE), "{id}");
+        write_listener(&mut file);
+        assert_eq!(file.ids(), [""; 0], "{id}");
+    }
+}
+
+#[test]
+fn a_filter_of_the_router_is_reported_until_the_internal_listener_has_it() {
+    let mut file = Bootstrap::plain();
+    let both = [setting("a"), setting("b")];
+    set_upstream(&mut file, 0, &both);
+    assert!(advice(&file, "direct-skips-filters").contains("--into"));
+    let mut generated = fitted(&file, &IntoRequest::default());
+    assert_eq!(generated.filters(1).last(), file.filters(0).last());
+
+    enable_by_route(&mut file);
+    assert!(advice(&file, "direct-skips-filters").contains(EXAMPLE));
+    write_listener(&mut file);
+    let mut disabled = setting("b");
+    disabled["disabled"] = json!(true);
+    let swapped = [setting("b"), setting("a")];
+    for unlike in [&[setting("a")][..], &[setting("a"), disabled], &swapped] {
+        set_upstream(&mut file, 1, unlike);
+        assert_eq!(file.ids(), ["cluster-skips-filters"]);
+    }
+    set_upstream(&mut file, 1, &both);
+    assert_eq!(file.ids(), [""; 0]);
+}
+
+#[test]
+fn a_filter_of_the_router_that_reads_what_the_first_listener_knows_needs_attached_mode() {
+    for reader in [
+        setting("%DOWNSTREAM_REMOTE_ADDRESS%"),
+        setting("%DYNAMIC_METADATA(tenant:id)%"),
+        setting("%FILTER_STATE(tenant:PLAIN)%"),
+        script("request:streamInfo():downstreamSslConnection()"),
+    ] {
+        let mut file = Bootstrap::new();
+        for listener in 0..2 {
+            set_upstream(&mut file, listener, std::slice::from_ref(&reader));
+        }
+        assert!(advice(&file, "inner-needs-first-listener").contains("attached"), "{reader}");
+
+        file.execute_attached();
+        assert_eq!(file.findings().exit_code(false), 0, "{:?}", file.ids());
+    }
+}
+
+#[test]
+fn an_upstream_filter_gives_a_script_its_metadata_only_if_it_runs_earlier() {
+    let mut writer = filter("write", "set_metadata.v3.Config");
+    writer["typed_config"]["metadata"] = json!([{ "metadata_namespace": "tenant" }]);
+    let reader = script("request:streamInfo():dynamicMetadata():get('tenant')");
+    let lacks_input = |file: &Bootstrap| file.ids().contains(&"inner-needs-first-listener");
+
+    let mut file = Bootstrap::new();
+    set_upstream(&mut file, 1, &[reader.clone(), writer.clone()]);
+    assert!(lacks_input(&file));
+    set_upstream(&mut file, 1, &[writer, reader.clone()]);
+    assert!(!lacks_input(&file));
+    file.filters(1).insert(1, reader);
+    assert!(lacks_input(&file));
+}
+
+#[test]
+fn a_skipped_filter_that_works_with_the_router_needs_attached_mode() {
+    let signer = filter("sign", "aws_request_signing.v3.AwsRequestSigning");
+    let sticky = filter("sticky", "stateful_session.v3.StatefulSession");
+    for later in [transcoder(), signer, sticky] {
+        let mut file = Bootstrap::plain();
+        let router = file.filters(0).len() - 1;
+        file.filters(0).insert(router, later);
+        assert!(advice(&file, "direct-skips-filters").contains("attached"));
+
+        file.execute_attached();
+        assert_eq!(file.findings().exit_code(false), 0, "{:?}", file.ids());
+    }
+}
+
+#[test]
+fn an_own_listener_learns_which_header_it_lacks_for_http2() {
+    let mut file = Bootstrap::new();
+    use_http2(&mut file);
+    assert_eq!(file.ids(), [""; 0]);
+
+    let mutations = file.mutations("response_mutations").as_array_mut().unwrap();
+    mutations.retain(|mutation| mutation["append"]["header"]["key"] != "x-latchkey-received");
+    assert!(advice(&file, "refused-stream-unknown").starts_with("set `x-latchkey-received`"));
+}
+
+#[test]
+fn a_generated_listener_that_the_user_has_taken_over_gets_advice_without_into() {
+    let mut file = Bootstrap::new();
+    enable_by_route(&mut file);
+    let mark = json!({ "filter_metadata": { "latchkey": { "generated": true } } });
+    file.listener(1)["metadata"] = mark;
+    assert!(advice(&file, "routes-copied").contains("remove `generated`"));
+    remove(file.listener(1), "metadata");
+    assert_eq!(file.ids(), [""; 0]);
+}
+
+#[test]
+fn a_later_filter_is_no_longer_skipped_once_it_comes_first() {
+    let mut file = Bootstrap::plain();
+    enable_by_route(&mut file);
+    let router = file.filters(0).len() - 1;
+    file.filters(0).insert(router, filter("fault", "fault.v3.HTTPFault"));
+    assert_eq!(advice(&file, "direct-skips-filters"), "put it before the Latchkey filter");
+
+    file.filters(0).swap(router - 1, router);
+    assert_eq!(file.ids(), [""; 0]);
+}
+
+#[test]
+fn nobody_is_told_to_remove_a_listener_that_would_not_be_generated_again() {
+    let mut file = Bootstrap::new();
+    rewrite(&mut file);
+    assert!(advice(&file, "inner-route-differs").contains("Or remove the internal listener"));
+
+    enable_by_route(&mut file);
+    assert_eq!(advice(&file, "inner-route-differs"), "the same setting there");
+}
+
+#[test]
+fn a_setup_by_hand_stops_hedging_without_the_clusters_retry_policy() {
+    let mut file = Bootstrap::new();
+    let header = json!({ "key": "x-envoy-hedge-on-per-try-timeout", "value": "true" });
+    *file.route(1, "typed_per_filter_config.latchkey_execute") =
+        json!({ "mutations": { "request_mutations": [{ "append": { "header": header } }] } });
+    http_options(&mut file, 0)["retry_policy"] = json!({ "retry_on": "connect-failure" });
+    assert!(advice(&file, "route-hedges").starts_with("remove this cluster's `retry_policy`"));
+
+    remove(http_options(&mut file, 0), "retry_policy");
+    assert!(!file.ids().contains(&"route-hedges"));
+}
