@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::by_hand::{Author, author};
+use super::inner::by_hand::{Author, author};
 use super::{Case, Findings, Inner, Lint};
 use crate::endpoint::is_local;
 use crate::lint::RESTART;

@@ -8,7 +8,6 @@
 mod access;
 mod admin;
 mod buffers;
-mod by_hand;
 mod certificate;
 mod clusters;
 mod headers;
@@ -31,12 +30,12 @@ mod timeouts;
 use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
 pub(crate) use self::buffers::{BUFFER, BUFFER_DEFAULT_BYTES, ROUTE_BUFFERS, route_buffer_bytes};
-pub(crate) use self::by_hand::{execute_clusters, is_hand_written, own_cluster};
 pub(crate) use self::identity::{
     CERTIFICATE_HEADER, DECLARE, EARLY, NEVER_AUTHENTICATE, SAME_CLIENTS, SET_BY, declared_proxy,
     headers_to_remove, is_always_removed, is_removed_early, is_written_by_filter, removal_of,
     removed_by_us,
 };
+pub(crate) use self::inner::by_hand::{execute_clusters, is_hand_written, own_cluster};
 pub(crate) use self::listening::{listening_max_that_fits, listening_room};
 pub(crate) use self::order::ATTACHED;
 pub(crate) use self::paths::Widening;

@@ -6,7 +6,7 @@ use latchkey_core::config::{Execute, ExecuteTo, Rule};
 use latchkey_core::request::headers::SENT_ONCE;
 use serde_json::Value;
 
-use super::by_hand::{Author, WRITE_LISTENER, author};
+use super::inner::by_hand::{Author, WRITE_LISTENER, author};
 use super::{Case, Findings, Lint, executing};
 use crate::execution::filters::{is_authentication, needs_router};
 use crate::execution::{Side, levels};

@@ -11,7 +11,7 @@ use latchkey_core::config::{Execute, Rule};
 use latchkey_core::http::classify::OUTCOME_HEADER;
 use latchkey_core::request::headers::NO_PER_TRY_TIMEOUT;
 
-use crate::checks::by_hand::{Author, author};
+use super::by_hand::{Author, author};
 use crate::checks::{ATTACHED, Case, Findings, Lint, executing};
 use crate::execution::{
     Command, Side, commands, commands_within, first_listener_conditions, formats, hashes_by_address,

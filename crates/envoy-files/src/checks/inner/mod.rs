@@ -2,6 +2,7 @@
 //! internal listener (`inner`). That listener has its own filters and routes, and does not see the
 //! client's connection.
 
+pub(super) mod by_hand;
 mod listener;
 mod routes;
 

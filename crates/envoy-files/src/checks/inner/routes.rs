@@ -10,7 +10,7 @@ use latchkey_core::config::{Host, PathMatch, Rule};
 use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
 use serde_json::{Value, json};
 
-use crate::checks::by_hand::{Author, author, is_unusual};
+use super::by_hand::{Author, author, is_unusual};
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::execution::{Edit, HeaderChange, Role, Side, header_changes, levels, messages};
 use crate::node::Node;

@@ -8,7 +8,7 @@
 use latchkey_core::config::{Execute, RuleMode};
 use latchkey_core::http::classify::RECEIVED_HEADER;
 
-use crate::checks::by_hand::{Author, WRITE_LISTENER, author};
+use crate::checks::inner::by_hand::{Author, WRITE_LISTENER, author};
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::read::{Inner, may_use_http2};
 use crate::rules::is_direct;

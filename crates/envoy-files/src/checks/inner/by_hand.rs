@@ -7,12 +7,12 @@ use crate::read::{Case, Gateway, Guard, is_generated};
 use crate::rules::execute_cluster;
 
 /// The advice for a setup by hand whose rule needs an internal listener.
-pub(super) const WRITE_LISTENER: &str = "an internal listener like the one in \
+pub(crate) const WRITE_LISTENER: &str = "an internal listener like the one in \
     `deploy/execute-listener.yaml`, with your routes. In the rule's `execute`, name its `cluster` \
     instead of `direct`. You have set up Latchkey by hand, so `envoy-config` generates no listener";
 
 /// Who writes a filter's internal listener.
-pub(super) enum Author {
+pub(crate) enum Author {
     /// `envoy-config --into`.
     Into,
     /// The manifests of `envoy-config --for`, under Envoy Gateway or Istio.
@@ -64,7 +64,7 @@ pub(crate) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
     rules.filter_map(execute_cluster).map(|(cluster, _)| cluster.to_owned()).collect()
 }
 
-pub(super) fn author(case: &Case<'_>) -> Author {
+pub(crate) fn author(case: &Case<'_>) -> Author {
     if case.gateway.control_plane().is_some() {
         Author::Manifests
     } else if is_hand_written(case.gateway, Some(case.guard), case.config) {
