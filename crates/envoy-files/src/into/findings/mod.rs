@@ -218,9 +218,8 @@ fn check_certificates(target: &Target<'_>, refusals: &mut Findings) {
         rule.name
     );
     let instead = format!(
-        "{}. `latchkey envoy-config` chooses that mode if you run it again. If no route will ever \
-         read a certificate, write `\"mode\": \"detached\"`",
-        ATTACHED
+        "{ATTACHED}. `latchkey envoy-config` chooses that mode if you run it again. If no route \
+         will ever read a certificate, write `\"mode\": \"detached\"`"
     );
     let place = target.place(&target.manager.chain.path_of("transport_socket"));
     refusals.add(Lint::ExecutionDiffers, place, &what, &instead);
