@@ -17,6 +17,9 @@ use serde_json::Value;
 /// A wrapper for types that Envoy was not built with.
 const TYPED_STRUCT: &str = "TypedStruct";
 
+/// Fields whose keys the user has chosen, so that another spelling is another key.
+const DATA: [&str; 3] = ["filter_context", "filter_metadata", "value"];
+
 /// How the placeholders of `envsubst`, Helm, Jinja and ERB begin.
 const PLACEHOLDERS: [&str; 3] = ["${", "{{", "<%="];
 
@@ -127,6 +130,11 @@ impl<'a> Node<'a> {
 
     pub(crate) const fn value(&self) -> &'a Value {
         self.value
+    }
+
+    /// Its value with the names of all fields in snake case, for a comparison with another.
+    pub(crate) fn in_snake_case(&self) -> Value {
+        in_snake_case(self.value)
     }
 
     /// A nested field, as `route.retry_policy`.
@@ -268,6 +276,25 @@ impl<'a> Node<'a> {
     }
 }
 
+fn in_snake_case(value: &Value) -> Value {
+    match value {
+        Value::Array(items) => items.iter().map(in_snake_case).collect(),
+        Value::Object(fields) => {
+            // This wrapper has a message in its `value`.
+            let kind = fields.get("@type").and_then(Value::as_str);
+            let wraps_message = kind.is_some_and(|kind| kind.ends_with(TYPED_STRUCT));
+
+            let fields = fields.iter().map(|(name, field)| {
+                let name = snake_case(name);
+                let is_data = DATA.contains(&name.as_str()) && !wraps_message;
+                (name, if is_data { field.clone() } else { in_snake_case(field) })
+            });
+            fields.collect()
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
+    }
+}
+
 fn join(path: &str, field: &str) -> String {
     if path.is_empty() { field.to_owned() } else { [path, field].join(".") }
 }
@@ -354,6 +381,15 @@ mod tests {
         let value = json!({ "typedConfig": { "retryOn": ["x"] } });
         let node = Node::root(&value).at("typed_config.retry_on").unwrap();
         assert_eq!(node.path(), "typedConfig.retryOn");
+    }
+
+    #[test]
+    fn snake_case_changes_the_names_of_fields_and_not_the_users_keys() {
+        let kind = "type.googleapis.com/xds.type.v3.TypedStruct";
+        let data = json!({ "tenantId": "aB" });
+        let camel = json!([{ "@type": kind, "value": { "filterContext": data } }]);
+        let snake = json!([{ "@type": kind, "value": { "filter_context": data } }]);
+        assert_eq!(Node::root(&camel).in_snake_case(), snake);
     }
 
     #[test]

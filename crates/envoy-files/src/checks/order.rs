@@ -261,11 +261,10 @@ fn check_through_listener(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
         for filter in after {
             // All scripts have one type, and often one name, so only their settings tell them apart.
             let runs_code = matches!(filter.kind, "Lua" | "Wasm");
-            let settings = |of: &Filter<'_>| of.config().map(|config| config.value().clone());
             let is_like = |own: &Filter<'_>| {
                 own.kind == filter.kind
                     && !own.name().starts_with("latchkey_")
-                    && (!runs_code || settings(own) == settings(filter))
+                    && (!runs_code || own.has_settings_of(filter))
             };
             if inner.filters.iter().any(is_like) {
                 continue;
@@ -287,9 +286,11 @@ fn check_through_listener(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
 /// has in another order.
 fn check_upstream_filters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
     // Each search goes on after the last copy that was found.
-    let mut copies = inner.upstream_filters.iter();
-    let lacks_copy =
-        |filter: &&Filter<'_>| !copies.any(|copy| copy.node.value() == filter.node.value());
+    let mut copies = inner.upstream_filters.iter().map(|copy| copy.node.in_snake_case());
+    let lacks_copy = |filter: &&Filter<'_>| {
+        let original = filter.node.in_snake_case();
+        !copies.any(|copy| copy == original)
+    };
     let Some(filter) = case.guard.manager.upstream_filters.iter().find(lacks_copy) else { return };
 
     let what = format!(

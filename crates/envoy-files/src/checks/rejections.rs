@@ -87,7 +87,8 @@ fn common_config<'a>(filter: &Filter<'_>, routes: &[Route<'a>]) -> Option<Node<'
     let configs: Vec<Node<'a>> =
         routes.iter().map(|route| route.per_filter(filter.name())).collect::<Option<_>>()?;
     let first = configs.first()?;
-    configs.iter().all(|config| config.value() == first.value()).then(|| first.clone())
+    let settings = first.in_snake_case();
+    configs.iter().all(|config| config.in_snake_case() == settings).then(|| first.clone())
 }
 
 /// The first of the `settings`, unless one of them is missing.

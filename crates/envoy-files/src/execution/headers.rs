@@ -89,8 +89,10 @@ pub(crate) fn formats<'a>(route: &Route<'a>, sides: &[Side]) -> Vec<(Node<'a>, &
         let changes = sides.iter().flat_map(|side| header_changes(&level, *side));
         formats.extend(changes.map(|change| (change.node, change.value)));
     }
-    for field in ["route.path_rewrite", "route.host_rewrite"] {
-        formats.extend(route.node.at(field).zip(route.node.text(field)));
+    if sides.contains(&Side::Request) {
+        for field in ["route.path_rewrite", "route.host_rewrite"] {
+            formats.extend(route.node.at(field).zip(route.node.text(field)));
+        }
     }
     formats
 }

@@ -228,7 +228,7 @@ pub(super) fn of_chance(reach: &Reach<'_>) -> Vec<Obstacle> {
 /// Whether a request that just misses `route` can take a later one with other settings of filters.
 fn has_unlike_alternative(route: &Route<'_>) -> bool {
     let settings =
-        |of: &Node<'_>| of.get("typed_per_filter_config").map(|node| node.value().clone());
+        |of: &Node<'_>| of.get("typed_per_filter_config").map(|node| node.in_snake_case());
     // A pattern may match any path, as an empty prefix does.
     let start = |of: &Node<'_>| {
         let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];
@@ -257,7 +257,7 @@ fn has_unlike_alternative(route: &Route<'_>) -> bool {
 fn conditions(route: &Node<'_>) -> Vec<(String, Value)> {
     let fields = route.get("match").map(|conditions| conditions.fields()).unwrap_or_default();
     let others = fields.into_iter().filter(|(name, _)| name != "runtime_fraction");
-    others.map(|(name, field)| (name, field.value().clone())).collect()
+    others.map(|(name, field)| (name, field.in_snake_case())).collect()
 }
 
 /// The obstacles for this route in an internal listener.

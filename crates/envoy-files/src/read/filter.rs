@@ -76,6 +76,11 @@ impl<'a> Filter<'a> {
         self.extension.typed_config()
     }
 
+    pub(crate) fn has_settings_of(&self, other: &Filter<'_>) -> bool {
+        self.config().map(|own| own.in_snake_case())
+            == other.config().map(|config| config.in_snake_case())
+    }
+
     /// Whether it does nothing on routes without a configuration for it.
     pub(crate) fn needs_route(&self) -> bool {
         let enforces = |config: Node<'_>| config.get("rules").or(config.get("matcher")).is_some();

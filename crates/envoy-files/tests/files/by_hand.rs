@@ -61,6 +61,32 @@ fn script(line: &str) -> Value {
     script
 }
 
+/// A filter that sets metadata in the namespace `tenant`.
+fn writer() -> Value {
+    let mut writer = filter("write", "set_metadata.v3.Config");
+    writer["typed_config"]["metadata"] = json!([{ "metadata_namespace": "tenant" }]);
+    writer
+}
+
+/// The same settings, as protobuf's JSON spells them.
+fn in_camel_case(settings: &Value) -> Value {
+    let mut text = settings.to_string();
+    for (snake, camel) in [
+        ("typed_config", "typedConfig"),
+        ("request_mutations", "requestMutations"),
+        ("default_source_code", "defaultSourceCode"),
+        ("inline_string", "inlineString"),
+        ("metadata_context_namespaces", "metadataContextNamespaces"),
+    ] {
+        text = text.replace(snake, camel);
+    }
+    serde_json::from_str(&text).unwrap()
+}
+
+fn lacks_input(file: &Bootstrap) -> bool {
+    file.ids().contains(&"inner-needs-first-listener")
+}
+
 /// Gives the listener's router these upstream filters.
 fn set_upstream(file: &mut Bootstrap, listener: usize, filters: &[Value]) {
     let codec = filter("codec", "upstream_codec.v3.UpstreamCodec");
@@ -107,7 +133,26 @@ fn a_filter_of_the_router_is_reported_until_the_internal_listener_has_it() {
         set_upstream(&mut file, 1, unlike);
         assert_eq!(file.ids(), ["cluster-skips-filters"]);
     }
-    set_upstream(&mut file, 1, &both);
+    for like in [both.clone(), both.each_ref().map(in_camel_case)] {
+        set_upstream(&mut file, 1, &like);
+        assert_eq!(file.ids(), [""; 0]);
+    }
+}
+
+#[test]
+fn a_copy_in_camel_case_is_a_copy() {
+    let mut file = Bootstrap::new();
+    let lua = script("request:logInfo('paid')");
+    let router = file.filters(0).len() - 1;
+    file.filters(0).insert(router, lua.clone());
+    assert_eq!(file.ids(), ["cluster-skips-filters"]);
+    file.filters(1).insert(1, in_camel_case(&lua));
+    assert_eq!(file.ids(), [""; 0]);
+
+    *file.route(0, "route.hash_policy") = json!([{ "header": { "header_name": "x-shop" } }]);
+    *file.route(1, "route.hash_policy") = json!([{ "header": { "headerName": "x-user" } }]);
+    assert_eq!(file.ids(), ["inner-route-differs"]);
+    *file.route(1, "route.hash_policy.0.header.headerName") = json!("x-shop");
     assert_eq!(file.ids(), [""; 0]);
 }
 
@@ -131,19 +176,81 @@ fn a_filter_of_the_router_that_reads_what_the_first_listener_knows_needs_attache
 }
 
 #[test]
-fn an_upstream_filter_gives_a_script_its_metadata_only_if_it_runs_earlier() {
-    let mut writer = filter("write", "set_metadata.v3.Config");
-    writer["typed_config"]["metadata"] = json!([{ "metadata_namespace": "tenant" }]);
-    let reader = script("request:streamInfo():dynamicMetadata():get('tenant')");
-    let lacks_input = |file: &Bootstrap| file.ids().contains(&"inner-needs-first-listener");
+fn a_filter_gets_metadata_for_a_request_only_from_an_earlier_filter() {
+    let mut authorizer = filter("ask", "ext_authz.v3.ExtAuthz");
+    authorizer["typed_config"]["metadata_context_namespaces"] = json!(["tenant"]);
 
+    for reader in [
+        setting("%DYNAMIC_METADATA(tenant:id)%"),
+        script("request:streamInfo():dynamicMetadata():get('tenant')"),
+        in_camel_case(&authorizer),
+        authorizer,
+    ] {
+        for (filters, upstream, is_missing) in [
+            (vec![writer(), reader.clone()], vec![], false),
+            (vec![writer()], vec![reader.clone()], false),
+            (vec![], vec![writer(), reader.clone()], false),
+            (vec![reader.clone(), writer()], vec![], true),
+            (vec![reader.clone()], vec![writer()], true),
+            (vec![], vec![reader.clone(), writer()], true),
+        ] {
+            let mut file = Bootstrap::new();
+            file.filters(1).splice(1..1, filters.clone());
+            set_upstream(&mut file, 1, &upstream);
+            assert_eq!(lacks_input(&file), is_missing, "{filters:?} {upstream:?}");
+        }
+    }
+}
+
+#[test]
+fn a_route_gets_metadata_for_a_request_only_from_a_filter_before_the_router() {
+    let header = json!({ "key": "x-tenant", "value": "%DYNAMIC_METADATA(tenant:id)%" });
+    for (field, reader) in [
+        ("request_headers_to_add", json!([{ "header": header }])),
+        ("route.host_rewrite", json!("%FILTER_STATE(tenant:PLAIN)%")),
+        ("route.hash_policy", json!([{ "filter_state": { "key": "tenant" } }])),
+        ("match.dynamic_metadata", json!([{ "filter": "tenant" }])),
+    ] {
+        let mut file = Bootstrap::new();
+        *file.route(1, field) = reader;
+        set_upstream(&mut file, 1, &[writer()]);
+        assert!(lacks_input(&file), "{field}");
+        file.filters(1).insert(1, writer());
+        assert!(!lacks_input(&file), "{field}");
+    }
+}
+
+#[test]
+fn a_response_gets_metadata_from_any_filter() {
+    let header = json!({ "key": "x-tenant", "value": "%DYNAMIC_METADATA(tenant:id)%" });
+    let mut mutation = filter("set", "header_mutation.v3.HeaderMutation");
+    mutation["typed_config"]["mutations"] =
+        json!({ "response_mutations": [{ "append": { "header": header } }] });
+    let lua = script(
+        "end function envoy_on_response(response) \
+         response:streamInfo():dynamicMetadata():get('tenant')",
+    );
+
+    let mut files = [(); 3].map(|()| Bootstrap::new());
+    *files[0].route(1, "response_headers_to_add") = json!([{ "header": header }]);
+    files[1].filters(1).insert(1, mutation);
+    files[2].filters(1).insert(1, lua);
+    for mut file in files {
+        assert!(lacks_input(&file));
+        set_upstream(&mut file, 1, &[writer()]);
+        assert!(!lacks_input(&file));
+    }
+}
+
+#[test]
+fn a_script_needs_no_earlier_filter_for_metadata_that_it_sets_itself() {
+    let lua = script(
+        "request:streamInfo():dynamicMetadata():set('own', 'id', 1) \
+         request:streamInfo():dynamicMetadata():get('own')",
+    );
     let mut file = Bootstrap::new();
-    set_upstream(&mut file, 1, &[reader.clone(), writer.clone()]);
-    assert!(lacks_input(&file));
-    set_upstream(&mut file, 1, &[writer, reader.clone()]);
+    file.filters(1).splice(1..1, [lua, writer()]);
     assert!(!lacks_input(&file));
-    file.filters(1).insert(1, reader);
-    assert!(lacks_input(&file));
 }
 
 #[test]

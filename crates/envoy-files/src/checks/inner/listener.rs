@@ -32,6 +32,13 @@ const CONNECTION: [&str; 7] = [
     "requestedServerName",
 ];
 
+/// Fields of filters, and a function of scripts, that read dynamic metadata.
+const METADATA: [&str; 3] = [
+    "\"metadata_context_namespaces\"",
+    "\"typed_metadata_context_namespaces\"",
+    "dynamicMetadata():get",
+];
+
 /// This request header makes the router go on waiting after a per-try timeout.
 const HEDGE: &str = "x-envoy-hedge-on-per-try-timeout";
 
@@ -44,6 +51,17 @@ const FOR_SHARED_ROUTES: &str = "a `header_mutation` filter before Latchkey that
     \"mode\": \"attached\" }` in the rule";
 
 const ONLY_FIRST: &str = "this filter only in the first listener, before the Latchkey filter";
+
+/// When a setting of `inner` reads metadata or filter state.
+#[derive(Clone, Copy)]
+enum Moment<'r> {
+    /// When the request reaches this filter.
+    Filter(&'r Filter<'r>),
+    /// When the router chooses a host and applies the route, before its upstream filters run.
+    Router,
+    /// After all filters have seen the request's headers.
+    Later,
+}
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let mut seen_managers = HashSet::new();
@@ -118,11 +136,17 @@ fn check_formats(
     sides: &[Side],
     found: &mut Findings,
 ) {
-    for (node, format) in formats(route, sides) {
-        if let Some(command) =
-            commands(format).iter().find(|command| is_missing(case, inner, command))
-        {
-            report_unknown(case, inner, &node, &format!("`{}`", command.text), found);
+    for &side in sides {
+        let moment = match side {
+            Side::Request => Moment::Router,
+            Side::Response => Moment::Later,
+        };
+        for (node, format) in formats(route, &[side]) {
+            if let Some(command) =
+                commands(format).iter().find(|command| is_missing(case, inner, command, moment))
+            {
+                report_unknown(case, inner, &node, &format!("`{}`", command.text), found);
+            }
         }
     }
 }
@@ -131,7 +155,8 @@ fn check_formats(
 /// state, unless a filter of `inner` provides what they read.
 fn check_conditions(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, found: &mut Findings) {
     let is_set = |source: &Node<'_>| {
-        source.text("filter").or(source.text("key")).is_some_and(|name| sets(inner, name))
+        let name = source.text("filter").or(source.text("key"));
+        name.is_some_and(|name| sets(inner, name, Moment::Router))
     };
 
     for condition in first_listener_conditions(&route.node) {
@@ -155,7 +180,7 @@ fn check_load_balancing(
         if hashes_by_address(&policy) && !knows_address(case, inner) {
             report_unknown(case, inner, &policy, "the client's address", found);
         } else if let Some(key) = policy.text("filter_state.key")
-            && !sets(inner, key)
+            && !sets(inner, key, Moment::Router)
         {
             report_unknown(case, inner, &policy, &format!("the filter state `{key}`"), found);
         }
@@ -163,7 +188,7 @@ fn check_load_balancing(
 
     let mut before = case.guard.before().iter();
     let chooses_subset = before.any(|filter| filter.node.value().to_string().contains("envoy.lb"));
-    if chooses_subset && !inner.restores_context() && !sets(inner, "envoy.lb") {
+    if chooses_subset && !inner.restores_context() && !sets(inner, "envoy.lb", Moment::Router) {
         let needed = "the metadata `envoy.lb`, which chooses a subset";
         let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
         for subsets in clusters.filter_map(|cluster| cluster.get("lb_subset_config")) {
@@ -174,18 +199,23 @@ fn check_load_balancing(
 
 /// Whether a command has the client's value in the first listener, and none or a wrong one in
 /// `inner`.
-fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bool {
+fn is_missing(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    command: &Command<'_>,
+    moment: Moment<'_>,
+) -> bool {
     // `name` is the metadata's namespace or the filter state's key: `ns` in `DYNAMIC:ns:key`, in
     // `ns:key` and in `["ns", "key"]`.
     let argument = command.argument.strip_prefix("DYNAMIC:").unwrap_or(command.argument);
     let name = argument.trim_start_matches(['[', '"']).split([':', '"']).next().unwrap_or_default();
-    let has_metadata = || inner.restores_context() || sets(inner, name);
+    let has_metadata = || inner.restores_context() || sets(inner, name, moment);
     let reads = |words: &[&str]| words.iter().any(|word| argument.contains(word));
 
     match command.name {
         "DYNAMIC_METADATA" => !has_metadata(),
         "METADATA" if command.argument.starts_with("DYNAMIC:") => !has_metadata(),
-        "FILTER_STATE" | "PER_REQUEST_STATE" => !sets(inner, name),
+        "FILTER_STATE" | "PER_REQUEST_STATE" => !sets(inner, name, moment),
         "DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT" => !knows_address(case, inner),
         "CEL" | "TYPED_CEL" => {
             command.reads_connection()
@@ -200,13 +230,23 @@ fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bo
     }
 }
 
-/// Whether a filter of the listener may set this namespace of metadata, or this key of filter
-/// state. The order of filters is ignored, because a response passes them in reverse.
-fn sets(inner: &Manager<'_>, name: &str) -> bool {
-    let before_router = inner.filters.iter().filter(|filter| !filter.is_router());
-    let all = before_router.chain(&inner.upstream_filters);
-    let mut writers = all.filter(|filter| !filter.mutates_headers() && filter.name() != RESTORE);
-    writers.any(|filter| filter.node.value().to_string().contains(name))
+/// Whether a filter of `inner` may have set this namespace of metadata, or this key of filter state,
+/// by that `moment`.
+fn sets(inner: &Manager<'_>, name: &str, moment: Moment<'_>) -> bool {
+    writers(inner, moment)
+        .filter(|filter| filter.name() != RESTORE)
+        .any(|filter| filter.node.value().to_string().contains(name))
+}
+
+/// The filters of `inner` that have run by that `moment`, and can write metadata or filter state.
+fn writers<'m>(inner: &'m Manager<'_>, moment: Moment<'_>) -> impl Iterator<Item = &'m Filter<'m>> {
+    let in_order = inner.filters.iter().chain(&inner.upstream_filters);
+    let earlier = in_order.take_while(move |filter| match moment {
+        Moment::Filter(reader) => filter.node.id() != reader.node.id(),
+        Moment::Router => !filter.is_router(),
+        Moment::Later => true,
+    });
+    earlier.filter(|filter| !filter.mutates_headers() && !filter.is_router())
 }
 
 /// Whether `inner` can learn the client's address: from `x-forwarded-for`, if the first listener
@@ -314,26 +354,28 @@ fn check_filter_inputs(
 
 /// The command, field or function by which `filter` reads something that `inner` does not know.
 fn missing_input<'a>(case: &Case<'_>, inner: &Manager<'_>, filter: &Filter<'a>) -> Option<&'a str> {
-    if let Some(config) = filter.config()
-        && filter.mutates_headers()
-    {
-        let commands = commands_within(config.value());
-        if let Some(command) = commands.iter().find(|command| is_missing(case, inner, command)) {
+    let config = filter.config().filter(|_| filter.mutates_headers());
+    let mutations = config.and_then(|config| config.get("mutations"));
+    for (list, changes) in mutations.iter().flat_map(Node::fields) {
+        let moment = match list.as_str() {
+            "request_mutations" | "query_parameter_mutations" => Moment::Filter(filter),
+            _ => Moment::Later,
+        };
+        let commands = commands_within(changes.value());
+        if let Some(command) =
+            commands.iter().find(|command| is_missing(case, inner, command, moment))
+        {
             return Some(command.text);
         }
     }
 
-    // Metadata is surely missing only if `inner` has no other filter that could write it.
-    let is_reader = |other: &Filter<'_>| std::ptr::eq(other, filter);
-    // An upstream filter can only provide it to a later upstream filter.
-    let earlier_upstream = inner.upstream_filters.iter().position(is_reader).unwrap_or(0);
-    let mut others = inner.filters.iter().chain(&inner.upstream_filters[..earlier_upstream]);
-    let is_alone =
-        others.all(|other| other.mutates_headers() || other.is_router() || is_reader(other));
-    let metadata: &[&str] =
-        if is_alone { &["dynamicMetadata():get", "metadata_context_namespaces"] } else { &[] };
+    // Metadata is surely missing only if no other filter can have written it.
+    let reads_for_request = filter.kind == "ExtAuthz" || own_script(filter).needs_metadata();
+    let moment = if reads_for_request { Moment::Filter(filter) } else { Moment::Later };
+    let is_alone = writers(inner, moment).all(|writer| writer.node.id() == filter.node.id());
+    let metadata: &[&str] = if is_alone { &METADATA } else { &[] };
 
-    let text = filter.node.value().to_string();
+    let text = filter.node.in_snake_case().to_string();
     let word = CONNECTION.iter().chain(metadata).find(|word| text.contains(**word))?;
     Some(word.trim_matches('"'))
 }
@@ -361,9 +403,7 @@ fn check_filter_repeats(
     }
 
     // The response passes the filters of `inner`, and then all filters of the first listener.
-    let is_same = |other: &Filter<'_>| {
-        other.config().map(|config| config.value()) == filter.config().map(|config| config.value())
-    };
+    let is_same = |other: &Filter<'_>| other.has_settings_of(filter);
     let is_like = |other: &Filter<'_>| other.kind == filter.kind && changes_responses(other);
     if changes_responses(filter)
         && (case.after(rule).any(is_like) || case.guard.before().iter().any(is_same))

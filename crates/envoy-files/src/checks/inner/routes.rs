@@ -296,7 +296,7 @@ fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
                 || name.contains("attempt_count");
             if level.role(&name) == Role::Changes && !is_done && node.value() != false {
                 let value =
-                    if name == "prefix_rewrite" { rewrite(route) } else { node.value().clone() };
+                    if name == "prefix_rewrite" { rewrite(route) } else { node.in_snake_case() };
                 // Skip a `prefix_rewrite` that replaces a prefix by itself, for which `rewrite`
                 // returns two empty texts.
                 if value != json!(["", ""]) {

@@ -36,6 +36,8 @@ struct Call {
     method: String,
     /// False for `library.replace(…)`, which may have nothing to do with Envoy's objects.
     has_colon: bool,
+    /// Whether it is a call on `dynamicMetadata()`.
+    is_on_metadata: bool,
     first_argument: Argument,
     phase: Phase,
 }
@@ -134,6 +136,14 @@ impl Script {
         self.calls_with(&["set"], name)
     }
 
+    /// Whether it surely reads dynamic metadata for a request, in a namespace that it does not set.
+    pub(crate) fn needs_metadata(&self) -> bool {
+        let reads = self.calls.iter().filter(|call| call.is_on_metadata && call.method == "get");
+        reads.filter(|call| call.phase == Phase::Request).any(|call| {
+            matches!(&call.first_argument, Argument::Literal(name) if self.sets(name) == Answer::No)
+        })
+    }
+
     pub(crate) fn changes_headers(&self) -> Answer {
         self.calls(Phase::Request, &["add", "replace", "remove"])
     }
@@ -186,6 +196,8 @@ impl Call {
     fn new(before: &[Token<'_>], word: &str, after: &[Token<'_>], phase: Phase) -> Option<Self> {
         let [.., Sign(separator @ (":" | "."))] = before else { return None };
         let has_colon = *separator == ":";
+        let is_on_metadata =
+            matches!(before, [.., Word("dynamicMetadata"), Sign("("), Sign(")"), _]);
 
         let first_argument = match after {
             // Lua needs no parentheses around a single string.
@@ -194,7 +206,7 @@ impl Call {
             [Sign("("), ..] => Argument::starting_with(""),
             _ => return None,
         };
-        Some(Self { method: word.to_owned(), has_colon, first_argument, phase })
+        Some(Self { method: word.to_owned(), has_colon, is_on_metadata, first_argument, phase })
     }
 
     const fn is_of_envoy(&self) -> Answer {
