@@ -17,8 +17,12 @@ use serde_json::Value;
 /// A wrapper for types that Envoy was not built with.
 const TYPED_STRUCT: &str = "TypedStruct";
 
-/// Fields whose keys the user has chosen, so that another spelling is another key.
-const DATA: [&str; 3] = ["filter_context", "filter_metadata", "value"];
+/// Fields with the user's own data, in which another spelling is another key.
+const DATA: [&str; 3] = ["filter_context", "filter_metadata", "json_format"];
+
+/// Maps whose keys the user has chosen. Their values are texts or messages.
+const MAPS: [&str; 4] =
+    ["context_extensions", "key_values", "source_codes", "typed_per_filter_config"];
 
 /// How the placeholders of `envsubst`, Helm, Jinja and ERB begin.
 const PLACEHOLDERS: [&str; 3] = ["${", "{{", "<%="];
@@ -133,6 +137,9 @@ impl<'a> Node<'a> {
     }
 
     /// Its value with the names of all fields in snake case, for a comparison with another.
+    ///
+    /// Only Envoy's schema tells a field from a key that the user has chosen. So a key changes too,
+    /// unless it is in one of the common places that [`DATA`], [`MAPS`] and [`has_data`] name.
     pub(crate) fn in_snake_case(&self) -> Value {
         in_snake_case(self.value)
     }
@@ -280,19 +287,30 @@ fn in_snake_case(value: &Value) -> Value {
     match value {
         Value::Array(items) => items.iter().map(in_snake_case).collect(),
         Value::Object(fields) => {
-            // This wrapper has a message in its `value`.
-            let kind = fields.get("@type").and_then(Value::as_str);
-            let wraps_message = kind.is_some_and(|kind| kind.ends_with(TYPED_STRUCT));
-
             let fields = fields.iter().map(|(name, field)| {
                 let name = snake_case(name);
-                let is_data = DATA.contains(&name.as_str()) && !wraps_message;
-                (name, if is_data { field.clone() } else { in_snake_case(field) })
+                let is_data = DATA.contains(&name.as_str()) || (name == "value" && has_data(value));
+                let field = if is_data {
+                    field.clone()
+                } else if let Some(map) = field.as_object()
+                    && MAPS.contains(&name.as_str())
+                {
+                    map.iter().map(|(key, entry)| (key, in_snake_case(entry))).collect()
+                } else {
+                    in_snake_case(field)
+                };
+                (name, field)
             });
             fields.collect()
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
     }
+}
+
+/// Whether the field `value` of this message has the user's own data, and not another message.
+fn has_data(message: &Value) -> bool {
+    let message = Node::root(message);
+    message.kind() == Some("Struct") || message.get("metadata_namespace").is_some()
 }
 
 fn join(path: &str, field: &str) -> String {
@@ -385,11 +403,25 @@ mod tests {
 
     #[test]
     fn snake_case_changes_the_names_of_fields_and_not_the_users_keys() {
-        let kind = "type.googleapis.com/xds.type.v3.TypedStruct";
-        let data = json!({ "tenantId": "aB" });
-        let camel = json!([{ "@type": kind, "value": { "filterContext": data } }]);
-        let snake = json!([{ "@type": kind, "value": { "filter_context": data } }]);
-        assert_eq!(Node::root(&camel).in_snake_case(), snake);
+        let data = json!({ "tenantId": { "shopId": "aB" } });
+        for (camel, snake) in [
+            (json!([{ "filterContext": data }]), json!([{ "filter_context": data }])),
+            (json!({ "value": { "nullMatch": {} } }), json!({ "value": { "null_match": {} } })),
+            (
+                json!({ "metadataNamespace": "a", "value": data }),
+                json!({ "metadata_namespace": "a", "value": data }),
+            ),
+            (
+                json!({ "sourceCodes": { "signV": { "inlineString": "" } } }),
+                json!({ "source_codes": { "signV": { "inline_string": "" } } }),
+            ),
+        ] {
+            assert_eq!(Node::root(&camel).in_snake_case(), snake);
+        }
+
+        let wrapped =
+            json!({ "@type": "type.googleapis.com/google.protobuf.Struct", "value": data });
+        assert_eq!(Node::root(&wrapped).in_snake_case(), wrapped);
     }
 
     #[test]

@@ -227,8 +227,10 @@ pub(super) fn of_chance(reach: &Reach<'_>) -> Vec<Obstacle> {
 
 /// Whether a request that just misses `route` can take a later one with other settings of filters.
 fn has_unlike_alternative(route: &Route<'_>) -> bool {
-    let settings =
-        |of: &Node<'_>| of.get("typed_per_filter_config").map(|node| node.in_snake_case());
+    let settings = |of: &Node<'_>| -> Value {
+        let filters = of.entries("typed_per_filter_config").into_iter();
+        filters.map(|(name, config)| (name, config.in_snake_case())).collect()
+    };
     // A pattern may match any path, as an empty prefix does.
     let start = |of: &Node<'_>| {
         let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];

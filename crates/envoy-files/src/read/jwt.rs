@@ -65,9 +65,9 @@ pub(crate) fn named_requirement<'a>(config: &Node<'a>, holder: &Node<'_>) -> Opt
 }
 
 /// Who signs a provider's tokens: the issuer, or else the keys.
-pub(crate) fn issuer<'a>(provider: &Node<'a>) -> Option<&'a Value> {
+pub(crate) fn issuer(provider: &Node<'_>) -> Option<Value> {
     let fields = ["issuer", "remote_jwks.http_uri.uri", "local_jwks"];
-    fields.iter().find_map(|field| provider.at(field)).map(|node| node.value())
+    fields.iter().find_map(|field| provider.at(field)).map(|node| node.in_snake_case())
 }
 
 /// Whether a requirement, or one within it, can verify a token of this provider.

@@ -145,8 +145,9 @@ impl<'a> Manager<'a> {
     /// The most important comes first, so a greater array means a more similar manager.
     pub(crate) fn similarity(&self, other: &Self) -> [bool; 3] {
         let port = |manager: &Self| manager.listener.number("address.socket_address.port_value");
-        let chain =
-            |manager: &Self| manager.chain.get("filter_chain_match").map(|matcher| matcher.value());
+        let chain = |manager: &Self| {
+            manager.chain.get("filter_chain_match").map(|matcher| matcher.in_snake_case())
+        };
         [
             port(self) == port(other),
             self.listener_name() == other.listener_name(),

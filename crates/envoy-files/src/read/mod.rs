@@ -53,7 +53,7 @@ pub(crate) use manager::{Manager, is_set};
 pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
 pub(crate) use routes::{Route, Traffic, draws_cluster};
 pub(crate) use routing::{Choice, Handling, Routing, RuleIndex, handling, handlings};
-pub(crate) use script::Script;
+pub(crate) use script::{MetadataNeed, Script};
 pub(crate) use spellings::Dots;
 pub(crate) use starts::{Starts, in_order, start_of_regex};
 

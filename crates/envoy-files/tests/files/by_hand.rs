@@ -8,6 +8,10 @@ use crate::into::{fitted, run};
 
 const EXAMPLE: &str = "deploy/execute-listener.yaml";
 
+/// A function of a script that reads metadata.
+const HELPER: &str =
+    "local function tenant(h) return h:streamInfo():dynamicMetadata():get('tenant') end";
+
 /// The advice of the finding `id`.
 fn advice(file: &Bootstrap, id: &str) -> String {
     let findings = file.findings();
@@ -55,8 +59,11 @@ fn setting(value: &str) -> Value {
 
 /// A Lua filter that runs this line for each request.
 fn script(line: &str) -> Value {
+    lua(&format!("function envoy_on_request(request) {line} end"))
+}
+
+fn lua(code: &str) -> Value {
     let mut script = filter("script", "lua.v3.Lua");
-    let code = format!("function envoy_on_request(request) {line} end");
     script["typed_config"]["default_source_code"] = json!({ "inline_string": code });
     script
 }
@@ -142,11 +149,11 @@ fn a_filter_of_the_router_is_reported_until_the_internal_listener_has_it() {
 #[test]
 fn a_copy_in_camel_case_is_a_copy() {
     let mut file = Bootstrap::new();
-    let lua = script("request:logInfo('paid')");
+    let logger = script("request:logInfo('paid')");
     let router = file.filters(0).len() - 1;
-    file.filters(0).insert(router, lua.clone());
+    file.filters(0).insert(router, logger.clone());
     assert_eq!(file.ids(), ["cluster-skips-filters"]);
-    file.filters(1).insert(1, in_camel_case(&lua));
+    file.filters(1).insert(1, in_camel_case(&logger));
     assert_eq!(file.ids(), [""; 0]);
 
     *file.route(0, "route.hash_policy") = json!([{ "header": { "header_name": "x-shop" } }]);
@@ -154,6 +161,20 @@ fn a_copy_in_camel_case_is_a_copy() {
     assert_eq!(file.ids(), ["inner-route-differs"]);
     *file.route(1, "route.hash_policy.0.header.headerName") = json!("x-shop");
     assert_eq!(file.ids(), [""; 0]);
+}
+
+#[test]
+fn a_route_is_compared_with_its_copy_in_camel_case() {
+    let mut file = Bootstrap::new();
+    for (listener, field) in [(0, "string_match"), (1, "stringMatch")] {
+        let mut route = file.route(listener, "match").clone();
+        route["headers"] = json!([{ "name": "x-beta", field: { "exact": "1" } }]);
+        let mut action = file.route(listener, "route").clone();
+        action["host_rewrite_literal"] = json!("beta");
+        let routes = file.manager(listener, "route_config.virtual_hosts.0.routes");
+        routes.as_array_mut().unwrap().insert(0, json!({ "match": route, "route": action }));
+    }
+    assert!(!file.ids().contains(&"inner-route-differs"), "{:?}", file.ids());
 }
 
 #[test]
@@ -183,6 +204,11 @@ fn a_filter_gets_metadata_for_a_request_only_from_an_earlier_filter() {
     for reader in [
         setting("%DYNAMIC_METADATA(tenant:id)%"),
         script("request:streamInfo():dynamicMetadata():get('tenant')"),
+        script("local name = 'tenant' request:streamInfo():dynamicMetadata():get(name)"),
+        script("require('json') request:streamInfo():dynamicMetadata():get('tenant')"),
+        lua(&format!("{HELPER} function envoy_on_request(request) tenant(request) end")),
+        lua("function envoy_on_request(h) h:streamInfo():dynamicMetadata():get('tenant') end \
+             function envoy_on_response(h) end"),
         in_camel_case(&authorizer),
         authorizer,
     ] {
@@ -226,15 +252,15 @@ fn a_response_gets_metadata_from_any_filter() {
     let mut mutation = filter("set", "header_mutation.v3.HeaderMutation");
     mutation["typed_config"]["mutations"] =
         json!({ "response_mutations": [{ "append": { "header": header } }] });
-    let lua = script(
-        "end function envoy_on_response(response) \
-         response:streamInfo():dynamicMetadata():get('tenant')",
-    );
+    let reader = lua(&format!(
+        "function envoy_on_request(request) end {HELPER} \
+         function envoy_on_response(response) tenant(response) end"
+    ));
 
     let mut files = [(); 3].map(|()| Bootstrap::new());
     *files[0].route(1, "response_headers_to_add") = json!([{ "header": header }]);
     files[1].filters(1).insert(1, mutation);
-    files[2].filters(1).insert(1, lua);
+    files[2].filters(1).insert(1, reader);
     for mut file in files {
         assert!(lacks_input(&file));
         set_upstream(&mut file, 1, &[writer()]);
@@ -244,13 +270,33 @@ fn a_response_gets_metadata_from_any_filter() {
 
 #[test]
 fn a_script_needs_no_earlier_filter_for_metadata_that_it_sets_itself() {
-    let lua = script(
-        "request:streamInfo():dynamicMetadata():set('own', 'id', 1) \
-         request:streamInfo():dynamicMetadata():get('own')",
-    );
+    for (calls, is_missing) in [
+        ("@:set('tenant', 'id', 1) @:get('tenant')", false),
+        ("local own = @ own:set(NAME, 'id', 1) @:get(NAME)", false),
+        ("@:get('tenant') @:set('tenant', 'id', 1)", true),
+        ("@:set('audit', 'id', 1) @:get('tenant')", true),
+        ("@:set('audit', 'id', 1) @:get(NAME)", true),
+        ("@:set(NAME, 'id', 1) @:get('tenant')", true),
+    ] {
+        let reader = script(&calls.replace('@', "request:streamInfo():dynamicMetadata()"));
+        let mut file = Bootstrap::new();
+        file.filters(1).insert(1, reader);
+        assert_eq!(lacks_input(&file), is_missing, "{calls}");
+    }
+}
+
+#[test]
+fn an_authorizer_needs_metadata_only_if_it_lists_a_namespace_even_within_a_wrapper() {
+    let mut authorizer = filter("ask", "ext_authz.v3.ExtAuthz");
+    authorizer["typed_config"]["metadata_context_namespaces"] = json!([]);
     let mut file = Bootstrap::new();
-    file.filters(1).splice(1..1, [lua, writer()]);
+    file.filters(1).insert(1, authorizer.clone());
     assert!(!lacks_input(&file));
+
+    authorizer["typed_config"]["metadata_context_namespaces"] = json!(["tenant"]);
+    let kind = "type.googleapis.com/envoy.extensions.common.matching.v3.ExtensionWithMatcher";
+    file.filters(1)[1]["typed_config"] = json!({ "@type": kind, "extension_config": authorizer });
+    assert!(lacks_input(&file));
 }
 
 #[test]

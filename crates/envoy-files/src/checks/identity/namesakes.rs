@@ -67,7 +67,7 @@ fn check_issuers(case: &Case<'_>, rule: &Rule, compares_logins: bool, found: &mu
     // The name for messages, by who signs. Providers without an `issuer` differ by their keys.
     let mut issuers = BTreeMap::new();
     for (name, provider) in &providers {
-        let signer = jwt::issuer(provider).map(Value::to_string);
+        let signer = jwt::issuer(provider).map(|signer| signer.to_string());
         issuers.insert(signer, provider.text("issuer").unwrap_or(name));
     }
 

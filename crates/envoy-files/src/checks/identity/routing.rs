@@ -140,7 +140,7 @@ fn selectors<'a>(
 }
 
 /// The settings that say which service gets a route's requests.
-fn destination<'a>(route: &Route<'a>) -> [Option<&'a Value>; 5] {
+fn destination(route: &Route<'_>) -> [Option<Value>; 5] {
     let fields = [
         "cluster",
         "cluster_header",
@@ -148,7 +148,7 @@ fn destination<'a>(route: &Route<'a>) -> [Option<&'a Value>; 5] {
         "metadata_match",
         "host_rewrite_literal",
     ];
-    fields.map(|field| route.node.get("route")?.get(field).map(|setting| setting.value()))
+    fields.map(|field| route.node.get("route")?.get(field).map(|setting| setting.in_snake_case()))
 }
 
 /// The headers that `header_to_metadata` copies into this `namespace` of metadata.

@@ -316,7 +316,7 @@ fn of_providers(providers: &[(&str, Node<'_>)]) -> Option<Source> {
     };
 
     let signers = providers.iter().filter_map(|(_, provider)| jwt::issuer(provider));
-    let identifiers: BTreeSet<_> = signers.map(ToString::to_string).collect();
+    let identifiers: BTreeSet<_> = signers.map(|signer| signer.to_string()).collect();
     (!identifiers.is_empty()).then_some(Source { label, identifiers, ..Source::default() })
 }
 

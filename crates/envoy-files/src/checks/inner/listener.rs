@@ -18,7 +18,9 @@ use crate::execution::{
 };
 use crate::lint::RESTART;
 use crate::node::Node;
-use crate::read::{Answer, Dots, Filter, Manager, RESTORE, Route, Script, http_options};
+use crate::read::{
+    Answer, Dots, Filter, Manager, MetadataNeed, RESTORE, Route, Script, http_options,
+};
 use crate::rules::execute_cluster;
 
 /// Fields of filters, and functions of scripts, that look at the client's connection.
@@ -32,12 +34,11 @@ const CONNECTION: [&str; 7] = [
     "requestedServerName",
 ];
 
-/// Fields of filters, and a function of scripts, that read dynamic metadata.
-const METADATA: [&str; 3] = [
-    "\"metadata_context_namespaces\"",
-    "\"typed_metadata_context_namespaces\"",
-    "dynamicMetadata():get",
-];
+/// The lists of namespaces whose dynamic metadata `ext_authz` sends to its service.
+const METADATA_LISTS: [&str; 2] =
+    ["metadata_context_namespaces", "typed_metadata_context_namespaces"];
+
+const GET_METADATA: &str = "dynamicMetadata():get";
 
 /// This request header makes the router go on waiting after a per-try timeout.
 const HEDGE: &str = "x-envoy-hedge-on-per-try-timeout";
@@ -369,15 +370,36 @@ fn missing_input<'a>(case: &Case<'_>, inner: &Manager<'_>, filter: &Filter<'a>) 
         }
     }
 
-    // Metadata is surely missing only if no other filter can have written it.
-    let reads_for_request = filter.kind == "ExtAuthz" || own_script(filter).needs_metadata();
-    let moment = if reads_for_request { Moment::Filter(filter) } else { Moment::Later };
-    let is_alone = writers(inner, moment).all(|writer| writer.node.id() == filter.node.id());
-    let metadata: &[&str] = if is_alone { &METADATA } else { &[] };
-
     let text = filter.node.in_snake_case().to_string();
-    let word = CONNECTION.iter().chain(metadata).find(|word| text.contains(**word))?;
-    Some(word.trim_matches('"'))
+    if let Some(word) = CONNECTION.iter().find(|word| text.contains(**word)) {
+        return Some(word.trim_matches('"'));
+    }
+
+    // Metadata is surely missing only if no other filter can have written it.
+    let (reader, moment) = metadata_reader(filter)?;
+    writers(inner, moment).all(|writer| writer.node.id() == filter.node.id()).then_some(reader)
+}
+
+/// The field or function by which `filter` reads the dynamic metadata of other filters, and when.
+fn metadata_reader<'r>(filter: &'r Filter<'_>) -> Option<(&'static str, Moment<'r>)> {
+    let config = filter.config()?;
+    if filter.kind == "ExtensionWithMatcher" {
+        // The filters within this wrapper are only searched as text.
+        let text = config.in_snake_case().to_string();
+        let word =
+            METADATA_LISTS.into_iter().chain([GET_METADATA]).find(|word| text.contains(word));
+        return word.map(|word| (word, Moment::Later));
+    }
+    if let Some(list) = METADATA_LISTS.into_iter().find(|list| !config.items(list).is_empty()) {
+        return Some((list, Moment::Filter(filter)));
+    }
+
+    let moment = match own_script(filter).metadata_need() {
+        MetadataNeed::Never => return None,
+        MetadataNeed::ForResponse => Moment::Later,
+        MetadataNeed::ForRequest => Moment::Filter(filter),
+    };
+    Some((GET_METADATA, moment))
 }
 
 /// Finds a filter of `inner` that does its work more than once for one request.

@@ -150,9 +150,9 @@ fn misses_requests(rule: &Rule, route: &Route<'_>, copy: &Route<'_>) -> bool {
     let lacks_domain = !domains.contains(&"*")
         && route.host.texts("domains").iter().any(|domain| !domains.contains(domain));
 
-    let of_client = route.host.items("routes");
+    let of_client: Vec<_> = route.host.items("routes").iter().map(conditions).collect();
     let is_additional = |other: &Node<'_>| {
-        of_client.iter().all(|own| own.value().get("match") != other.value().get("match"))
+        !of_client.contains(&conditions(other))
             && rule
                 .matches
                 .paths
@@ -165,6 +165,11 @@ fn misses_requests(rule: &Rule, route: &Route<'_>, copy: &Route<'_>) -> bool {
             .iter()
             .take_while(|earlier| earlier.path() != copy.node.path())
             .any(is_additional)
+}
+
+/// A route's `match`, in a form that can be compared.
+fn conditions(route: &Node<'_>) -> Option<Value> {
+    route.get("match").map(|matches| matches.in_snake_case())
 }
 
 /// The route of the internal listener that the requests of `route` take.
@@ -181,12 +186,12 @@ fn copy_of<'a>(
     let example = example(rule, route);
     let is_chosen_by_name = false;
     let candidates = case.gateway.routes(inner, Traffic::beyond(&example, is_chosen_by_name));
-    let conditions = |route: &Route<'a>| route.node.get("match").map(|matches| matches.value());
     let takes_all = |candidate: &&Route<'a>| {
         overlap(&candidate.node, &example, example.matches.paths.first()) == Overlap::All
     };
     // Prefer a route with the same `match`, then one that takes all of these requests, then any.
-    let same = candidates.iter().find(|candidate| conditions(candidate) == conditions(route));
+    let wanted = conditions(&route.node);
+    let same = candidates.iter().find(|candidate| conditions(&candidate.node) == wanted);
     same.or_else(|| candidates.iter().find(takes_all)).or(candidates.first()).cloned()
 }
 

@@ -3,10 +3,12 @@
 //! The code is never run. `headers:replace("x-user", id)` writes `x-user`, and no other header.
 //! `headers:replace(name, id)` may write any header, and so may code in another file.
 
+mod metadata;
 #[cfg(test)]
 mod tests;
 mod tokens;
 
+pub(crate) use self::metadata::MetadataNeed;
 use self::tokens::Token::{Sign, Text, Word};
 use self::tokens::{Token, tokenize};
 use super::answer::Answer;
@@ -29,6 +31,7 @@ pub(crate) struct Script {
     iterates: bool,
     /// Whether some of its code is not in the document. No answer is then `No`.
     has_unseen_code: bool,
+    metadata_need: MetadataNeed,
 }
 
 /// A call such as `headers:replace("x-user", id)`.
@@ -36,8 +39,6 @@ struct Call {
     method: String,
     /// False for `library.replace(…)`, which may have nothing to do with Envoy's objects.
     has_colon: bool,
-    /// Whether it is a call on `dynamicMetadata()`.
-    is_on_metadata: bool,
     first_argument: Argument,
     phase: Phase,
 }
@@ -84,6 +85,8 @@ impl Script {
         self.has_code = true;
 
         let tokens = tokenize(code);
+        self.metadata_need = self.metadata_need.max(MetadataNeed::of(&tokens));
+
         let mut phase = Phase::Request;
         for (position, token) in tokens.iter().enumerate() {
             let Word(word) = *token else { continue };
@@ -136,12 +139,9 @@ impl Script {
         self.calls_with(&["set"], name)
     }
 
-    /// Whether it surely reads dynamic metadata for a request, in a namespace that it does not set.
-    pub(crate) fn needs_metadata(&self) -> bool {
-        let reads = self.calls.iter().filter(|call| call.is_on_metadata && call.method == "get");
-        reads.filter(|call| call.phase == Phase::Request).any(|call| {
-            matches!(&call.first_argument, Argument::Literal(name) if self.sets(name) == Answer::No)
-        })
+    /// What its visible code needs.
+    pub(crate) const fn metadata_need(&self) -> MetadataNeed {
+        self.metadata_need
     }
 
     pub(crate) fn changes_headers(&self) -> Answer {
@@ -196,8 +196,6 @@ impl Call {
     fn new(before: &[Token<'_>], word: &str, after: &[Token<'_>], phase: Phase) -> Option<Self> {
         let [.., Sign(separator @ (":" | "."))] = before else { return None };
         let has_colon = *separator == ":";
-        let is_on_metadata =
-            matches!(before, [.., Word("dynamicMetadata"), Sign("("), Sign(")"), _]);
 
         let first_argument = match after {
             // Lua needs no parentheses around a single string.
@@ -206,7 +204,7 @@ impl Call {
             [Sign("("), ..] => Argument::starting_with(""),
             _ => return None,
         };
-        Some(Self { method: word.to_owned(), has_colon, is_on_metadata, first_argument, phase })
+        Some(Self { method: word.to_owned(), has_colon, first_argument, phase })
     }
 
     const fn is_of_envoy(&self) -> Answer {

@@ -2,7 +2,7 @@
 //!
 //! Invalid code gives tokens too. A string or a comment that is never closed runs to the end.
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Token<'a> {
     /// An identifier, a keyword or a number.
     Word(&'a str),
