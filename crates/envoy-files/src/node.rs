@@ -307,7 +307,8 @@ fn in_snake_case(value: &Value) -> Value {
     }
 }
 
-/// Whether the field `value` of this message has the user's own data, and not another message.
+/// Whether the field `value` of this message has the user's own data, and not another message. That
+/// is so in a `google.protobuf.Struct`, and in the settings of the filter `set_metadata`.
 fn has_data(message: &Value) -> bool {
     let message = Node::root(message);
     message.kind() == Some("Struct") || message.get("metadata_namespace").is_some()

@@ -205,10 +205,12 @@ fn a_filter_gets_metadata_for_a_request_only_from_an_earlier_filter() {
         setting("%DYNAMIC_METADATA(tenant:id)%"),
         script("request:streamInfo():dynamicMetadata():get('tenant')"),
         script("local name = 'tenant' request:streamInfo():dynamicMetadata():get(name)"),
-        script("require('json') request:streamInfo():dynamicMetadata():get('tenant')"),
         lua(&format!("{HELPER} function envoy_on_request(request) tenant(request) end")),
-        lua("function envoy_on_request(h) h:streamInfo():dynamicMetadata():get('tenant') end \
+        lua("envoy_on_request = function(h) pcall(function() end) \
+             h:streamInfo():dynamicMetadata():get('tenant') end \
              function envoy_on_response(h) end"),
+        lua("function log(name) end function envoy_on_response(h) end \
+             function envoy_on_request(h) h:streamInfo():dynamicMetadata():get(name) end"),
         in_camel_case(&authorizer),
         authorizer,
     ] {
@@ -257,10 +259,14 @@ fn a_response_gets_metadata_from_any_filter() {
          function envoy_on_response(response) tenant(response) end"
     ));
 
-    let mut files = [(); 3].map(|()| Bootstrap::new());
+    let wrapped = lua("function envoy_on_request(request) end envoy_on_response = \
+                       safe(function(h) h:streamInfo():dynamicMetadata():get('tenant') end)");
+
+    let mut files = [(); 4].map(|()| Bootstrap::new());
     *files[0].route(1, "response_headers_to_add") = json!([{ "header": header }]);
     files[1].filters(1).insert(1, mutation);
     files[2].filters(1).insert(1, reader);
+    files[3].filters(1).insert(1, wrapped);
     for mut file in files {
         assert!(lacks_input(&file));
         set_upstream(&mut file, 1, &[writer()]);
@@ -272,7 +278,19 @@ fn a_response_gets_metadata_from_any_filter() {
 fn a_script_needs_no_earlier_filter_for_metadata_that_it_sets_itself() {
     for (calls, is_missing) in [
         ("@:set('tenant', 'id', 1) @:get('tenant')", false),
+        ("local NAME = 'tenant' @:set(NAME, 'id', 1) @:get('tenant')", false),
+        ("local name = 'a' @:set(name, 'id', { name = 'b' }) @:get(name) @:get('a')", false),
+        ("local function id() return @:get('a') end @:set('a', 'id', 1) id()", false),
+        ("local name = 'a' local function log(name) end @:set('a', 'id', 1) @:get(name)", false),
         ("local own = @ own:set(NAME, 'id', 1) @:get(NAME)", false),
+        ("init() @:get('tenant') end function init() @:set('tenant', 'id', 1)", false),
+        ("put('tenant') @:get('tenant') end function put(name) @:set(name, 'id', 1)", false),
+        ("@:get('tenant') end steps['init'] = function() @:set('tenant', 'id', 1)", false),
+        ("@:set('tenant', 'id', 1) read('tenant') end function read(name) @:get(name)", false),
+        ("@:get('tenant') end function keep(key, value) cache:set(key, f(value, 1))", true),
+        ("@:get('tenant') end function log() @:set(AUDIT, 'id', 1)", true),
+        ("local function log() if x then end end @:get('tenant') @:set('tenant', 'id', 1)", true),
+        ("require('json') @:get('tenant')", true),
         ("@:get('tenant') @:set('tenant', 'id', 1)", true),
         ("@:set('audit', 'id', 1) @:get('tenant')", true),
         ("@:set('audit', 'id', 1) @:get(NAME)", true),
@@ -283,6 +301,16 @@ fn a_script_needs_no_earlier_filter_for_metadata_that_it_sets_itself() {
         file.filters(1).insert(1, reader);
         assert_eq!(lacks_input(&file), is_missing, "{calls}");
     }
+}
+
+#[test]
+fn the_order_of_filters_does_not_count_for_a_script_that_loads_other_code() {
+    let reader = script(
+        "require('tenant').set(request) request:streamInfo():dynamicMetadata():get('tenant')",
+    );
+    let mut file = Bootstrap::new();
+    file.filters(1).splice(1..1, [reader, writer()]);
+    assert!(!lacks_input(&file));
 }
 
 #[test]

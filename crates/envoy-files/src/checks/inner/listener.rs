@@ -384,7 +384,8 @@ fn missing_input<'a>(case: &Case<'_>, inner: &Manager<'_>, filter: &Filter<'a>) 
 fn metadata_reader<'r>(filter: &'r Filter<'_>) -> Option<(&'static str, Moment<'r>)> {
     let config = filter.config()?;
     if filter.kind == "ExtensionWithMatcher" {
-        // The filters within this wrapper are only searched as text.
+        // The filters within this wrapper are only searched as text. That does not show when they
+        // read, so the latest moment is assumed.
         let text = config.in_snake_case().to_string();
         let word =
             METADATA_LISTS.into_iter().chain([GET_METADATA]).find(|word| text.contains(word));

@@ -139,8 +139,12 @@ impl Script {
         self.calls_with(&["set"], name)
     }
 
-    /// What its visible code needs.
-    pub(crate) const fn metadata_need(&self) -> MetadataNeed {
+    /// What its visible code needs. Other code may set metadata first, so the need of a script with
+    /// such code is never `ForRequest`.
+    pub(crate) fn metadata_need(&self) -> MetadataNeed {
+        if self.has_unseen_code {
+            return self.metadata_need.min(MetadataNeed::ForResponse);
+        }
         self.metadata_need
     }
 
